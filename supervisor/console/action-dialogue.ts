@@ -1,4 +1,7 @@
-/** `t` and `p`: a failed installation or bootstrap goes on, the machine restarts or is switched off. Pure. */
+/**
+ * Pure state machine for two console dialogues: `t` retries a failed installation or bootstrap, and `p` reboots or
+ * shuts down the machine.
+ */
 import type { OperationsAnswer } from "../../api/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
@@ -26,7 +29,7 @@ export const beginRetry = (name: string): ActionTurn => ({
 });
 
 export function stepAction(state: ActionState, input: Input): ActionTurn {
-  if (input.kind === "answer") return answered(state, input);
+  if (input.kind === "answer") return handleResponse(state, input);
   if (isCancel(input)) return over(NOTHING_CHANGED);
   const text = input.kind === "text" ? input.text.toLowerCase() : "";
   const { name } = state;
@@ -36,21 +39,27 @@ export function stepAction(state: ActionState, input: Input): ActionTurn {
       return { state, lines: [] };
     case "power":
       if (text === "r") {
-        return confirm(name, name, "restart the machine", "/v1/lifecycle/reboot", "the machine restarts");
+        return promptForConfirmation(name, name, "restart the machine", "/v1/lifecycle/reboot", "the machine restarts");
       }
       if (text === "s") {
-        return confirm(name, name, "switch the machine off", "/v1/lifecycle/shutdown", "the machine is switched off");
+        return promptForConfirmation(
+          name,
+          name,
+          "switch the machine off",
+          "/v1/lifecycle/shutdown",
+          "the machine is switched off",
+        );
       }
       return beginPower(name);
     case "retry": {
       const path = `/v1/operations/${encodeURIComponent(state.id)}/retry`;
       const done = "it goes on; its steps are shown here";
-      if (text === "r") return confirm(name, name, "go on where it failed", path, done);
+      if (text === "r") return promptForConfirmation(name, name, "go on where it failed", path, done);
       if (text === "w") {
-        const what = "go on, and lose what this node made before wherever its document says wipe: true";
-        return confirm(name, `wipe-own ${name}`, what, `${path}?wipeOwn=true`, done);
+        const effect = "go on, and lose what this node made before wherever its document says wipe: true";
+        return promptForConfirmation(name, `wipe-own ${name}`, effect, `${path}?wipeOwn=true`, done);
       }
-      return askRetry(name, state.id, []);
+      return promptForRetry(name, state.id, []);
     }
     case "confirm":
       if (!isTyped(input, state.words)) return over(`that is not ${state.words}`, NOTHING_CHANGED);
@@ -62,19 +71,21 @@ export function stepAction(state: ActionState, input: Input): ActionTurn {
   }
 }
 
-function answered(state: ActionState, { answer }: Input & { readonly kind: "answer" }): ActionTurn {
+function handleResponse(state: ActionState, { answer }: Input & { readonly kind: "answer" }): ActionTurn {
   if (!answer.ok) return over(...answer.lines, NOTHING_CHANGED);
   if (state.at === "sent") return over(state.done);
   if (state.at !== "looking") return { state, lines: [] };
   const { operations } = answer.json as OperationsAnswer;
   const newest = operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
   if (newest?.phase !== "failed") return over("no installation and no bootstrap has failed", NOTHING_CHANGED);
-  return askRetry(state.name, newest.id, [`${newest.kind} ${newest.id} failed: ${firstLine(newest.failureReason)}`]);
+  return promptForRetry(state.name, newest.id, [
+    `${newest.kind} ${newest.id} failed: ${firstLine(newest.failureReason)}`,
+  ]);
 }
 
 const firstLine = (text = "no reason is recorded"): string => text.split("\n")[0] ?? "";
 
-const askRetry = (name: string, id: string, lines: readonly string[]): ActionTurn => ({
+const promptForRetry = (name: string, id: string, lines: readonly string[]): ActionTurn => ({
   state: { at: "retry", name, id },
   lines: shown([
     ...lines,
@@ -84,7 +95,13 @@ const askRetry = (name: string, id: string, lines: readonly string[]): ActionTur
   ]),
 });
 
-const confirm = (name: string, words: string, what: string, path: string, done: string): ActionTurn => ({
+const promptForConfirmation = (
+  name: string,
+  words: string,
+  effect: string,
+  path: string,
+  done: string,
+): ActionTurn => ({
   state: { at: "confirm", name, words, path, done },
-  lines: shown([`this will ${what}`, ask(words), "(or q to go back)"]),
+  lines: shown([`this will ${effect}`, ask(words), "(or q to go back)"]),
 });

@@ -7,16 +7,20 @@ const arrays: readonly StoppedArrayAnswer[] = [
   { name: "gone", start: "impossible", explanation: ["too few"], confirmation: "none" },
 ];
 
-function typed(...texts: string[]): ArrayTurn {
+function stepAfterTyping(...texts: string[]): ArrayTurn {
   let turn = stepArray({ at: "looking" }, { kind: "answer", answer: { ok: true, json: { arrays } } });
   for (const text of texts) if (turn.state !== undefined) turn = stepArray(turn.state, { kind: "text", text });
   return turn;
 }
 
-test("an array is started only by the words that stand below what may be lost", () => {
-  expect(typed("data").lines.slice(0, 2)).toEqual(["what may be lost", "type: start data"]);
+test("starts an array only when the confirmation phrase shown below the risks is typed", () => {
+  expect(stepAfterTyping("data").lines.slice(0, 2)).toEqual(["what may be lost", "type: start data"]);
   const body = { confirmation: "as shown" };
-  expect(typed("data", "start data").request).toEqual({ method: "POST", path: "/v1/arrays/data/start", body });
+  expect(stepAfterTyping("data", "start data").request).toEqual({
+    method: "POST",
+    path: "/v1/arrays/data/start",
+    body,
+  });
   for (const texts of [["start data"], ["data", "y"], ["data", "q"], ["gone", "start gone"]])
-    expect(typed(...texts).request).toBeUndefined();
+    expect(stepAfterTyping(...texts).request).toBeUndefined();
 });

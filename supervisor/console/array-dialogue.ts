@@ -1,4 +1,7 @@
-/** `a`: an array that the boot could not start is started, after what may be lost was shown. Pure. */
+/**
+ * Pure state machine for the console key `a`. It shows what data may be lost, then starts a RAID array that could not
+ * be started at boot.
+ */
 import type { ArrayStartAnswer, StoppedArrayAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
 import type { Answer, Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
@@ -18,7 +21,7 @@ export const beginArray = (): ArrayTurn => ({
 });
 
 export function stepArray(state: ArrayState, input: Input): ArrayTurn {
-  if (input.kind === "answer") return answered(state, input.answer);
+  if (input.kind === "answer") return handleResponse(state, input.answer);
   if (isCancel(input)) return over(NOTHING_CHANGED);
   switch (state.at) {
     case "looking":
@@ -26,7 +29,7 @@ export function stepArray(state: ArrayState, input: Input): ArrayTurn {
       return { state, lines: [] };
     case "choosing": {
       const array = state.arrays.find(({ name }) => isTyped(input, name));
-      return array === undefined ? choose(state.arrays) : explain(array);
+      return array === undefined ? promptForArray(state.arrays) : explainRiskAndConfirm(array);
     }
     case "confirm": {
       const { name, confirmation } = state.array;
@@ -40,26 +43,26 @@ export function stepArray(state: ArrayState, input: Input): ArrayTurn {
   }
 }
 
-function answered(state: ArrayState, answer: Answer): ArrayTurn {
+function handleResponse(state: ArrayState, response: Answer): ArrayTurn {
   // A start that failed late may have left the array running.
-  if (!answer.ok) return over(...answer.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED]));
+  if (!response.ok) return over(...response.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED]));
   if (state.at === "sent") {
-    const { message, next, problems } = answer.json as ArrayStartAnswer;
+    const { message, next, problems } = response.json as ArrayStartAnswer;
     return over(message, next, ...problems.map((text) => `but: ${text}`));
   }
   if (state.at !== "looking") return { state, lines: [] };
-  const { arrays } = answer.json as StoppedArraysAnswer;
+  const { arrays } = response.json as StoppedArraysAnswer;
   const [first] = arrays;
   if (first === undefined) return over("no RAID 5 or 6 waits to be started", NOTHING_CHANGED);
-  return arrays.length === 1 ? explain(first) : choose(arrays);
+  return arrays.length === 1 ? explainRiskAndConfirm(first) : promptForArray(arrays);
 }
 
-const choose = (arrays: readonly StoppedArrayAnswer[]): ArrayTurn => ({
+const promptForArray = (arrays: readonly StoppedArrayAnswer[]): ArrayTurn => ({
   state: { at: "choosing", arrays },
   lines: shown(["not running:", ...arrays.map(({ name }) => `  ${name}`), "type the name of one, or q to go back:"]),
 });
 
-function explain(array: StoppedArrayAnswer): ArrayTurn {
+function explainRiskAndConfirm(array: StoppedArrayAnswer): ArrayTurn {
   if (array.start === "impossible") return over(...array.explanation, NOTHING_CHANGED);
   return {
     state: { at: "confirm", array },

@@ -1,4 +1,7 @@
-/** `b`: whether a node that is held back on another board moved there, or is a clone. Pure. */
+/**
+ * Pure state machine for the console key `b`. When a node is held back because its disk last ran in another machine,
+ * the operator states whether the disk was moved or cloned.
+ */
 import type { Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
 
@@ -23,7 +26,7 @@ export const beginBoard = (name: string): BoardTurn => ({
   ]),
 });
 
-const DONE = {
+const SUCCESS_MESSAGES = {
   moved: "this board is recorded; the node restarts with k0s and the overlay",
   clone: "the clone is reset; it restarts unclaimed, and shows a new code",
 } as const;
@@ -31,31 +34,35 @@ const DONE = {
 export function stepBoard(state: BoardState, input: Input): BoardTurn {
   if (state.at === "sent") {
     if (input.kind !== "answer") return { state, lines: [] };
-    return input.answer.ok ? over(DONE[state.request.is]) : over(...input.answer.lines);
+    return input.answer.ok ? over(SUCCESS_MESSAGES[state.request.is]) : over(...input.answer.lines);
   }
   if (isCancel(input)) return over(NOTHING_CHANGED);
-  if (state.at === "choice") return choose(state.name, input.kind === "text" ? input.text.toLowerCase() : "");
+  if (state.at === "choice") return handleChoice(state.name, input.kind === "text" ? input.text.toLowerCase() : "");
   const { words, request } = state;
   if (!isTyped(input, words)) return over(`that is not ${words}`, NOTHING_CHANGED);
   return { state: { at: "sent", request }, lines: ["asking the node"], request };
 }
 
-function choose(name: string, key: string): BoardTurn {
+function handleChoice(name: string, key: string): BoardTurn {
   if (key === "m") {
-    const what = `this will restart the machine as ${name}; no other machine may ever run a copy of its disk`;
-    return confirm(`moved ${name}`, { is: "moved" }, [what]);
+    const warning = `this will restart the machine as ${name}; no other machine may ever run a copy of its disk`;
+    return promptForConfirmation(`moved ${name}`, { is: "moved" }, [warning]);
   }
   if (key !== "c" && key !== "w") return beginBoard(name);
   const isWipingDisks = key === "w";
-  return confirm(`${isWipingDisks ? "wipe" : "erase"} clone ${name}`, { is: "clone", name, isWipingDisks }, [
-    "this will erase k0s with its data, the document, the claim, the keys and the machine id on this machine; the cluster is not told",
-    isWipingDisks
-      ? "its data disks are wiped, also those that it shares with the original"
-      : "its data disks are kept; one that was mounted at /var/lib/k0s still holds the original's keys, and must be wiped",
-  ]);
+  return promptForConfirmation(
+    `${isWipingDisks ? "wipe" : "erase"} clone ${name}`,
+    { is: "clone", name, isWipingDisks },
+    [
+      "this will erase k0s with its data, the document, the claim, the keys and the machine id on this machine; the cluster is not told",
+      isWipingDisks
+        ? "its data disks are wiped, also those that it shares with the original"
+        : "its data disks are kept; one that was mounted at /var/lib/k0s still holds the original's keys, and must be wiped",
+    ],
+  );
 }
 
-const confirm = (words: string, request: BoardRequest, lines: readonly string[]): BoardTurn => ({
+const promptForConfirmation = (words: string, request: BoardRequest, lines: readonly string[]): BoardTurn => ({
   state: { at: "confirm", words, request },
   lines: shown([...lines, ask(words), "(or q to go back)"]),
 });

@@ -1,4 +1,7 @@
-/** Carries out what was chosen behind the key `b`: through the API, or on the machine itself where the API is turned off. */
+/**
+ * Returns a function that executes the operator's "moved or clone" decision (console key `b`). It uses the API, or acts
+ * directly on the machine if the API is turned off.
+ */
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -12,20 +15,21 @@ import type { ApiRequest } from "./request.ts";
 export const boardPerformer =
   (host: Host, paths: Paths, call: (request: ApiRequest) => Promise<Answer>) =>
   async (request: BoardRequest): Promise<Answer> => {
-    // A route that needs the database: an API that has lost it refuses both requests.
+    // The probe uses a route that needs the database, because an API without its database refuses both the moved and
+    // the reset request.
     const probe = await call({ method: "GET", path: "/v1/operations" });
-    if (probe.ok) return call(forApi(request));
-    const done = await withoutApi(host, paths, request);
-    return done.ok ? { ok: true, json: {} } : { ok: false, lines: formatError(done.error).split("\n") };
+    if (probe.ok) return call(toApiRequest(request));
+    const result = await executeWithoutApi(host, paths, request);
+    return result.ok ? { ok: true, json: {} } : { ok: false, lines: formatError(result.error).split("\n") };
   };
 
-function forApi(request: BoardRequest): ApiRequest {
+function toApiRequest(request: BoardRequest): ApiRequest {
   if (request.is === "moved") return { method: "POST", path: "/v1/lifecycle/moved" };
   const body = { confirm: request.name, clone: true, wipeDisks: request.isWipingDisks };
   return { method: "POST", path: "/v1/lifecycle/reset", body };
 }
 
-async function withoutApi(host: Host, paths: Paths, request: BoardRequest): Promise<Result<void, AppError>> {
+async function executeWithoutApi(host: Host, paths: Paths, request: BoardRequest): Promise<Result<void, AppError>> {
   if (request.is === "moved") {
     const recorded = await recordMove(host, paths);
     return recorded.ok ? restartMoved(host) : recorded;

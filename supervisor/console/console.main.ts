@@ -1,6 +1,6 @@
 /**
- * `corium console TTY`: the screen of a node on one terminal. What it shows anybody in front of it may see; what changes
- * something is asked of the API, after a name was typed.
+ * `corium console TTY` shows the node's status screen on one terminal. The screen holds only what anyone at the machine
+ * may see. Changes go through the API, after the operator has typed a name to confirm.
  */
 import type { Command, CommandIo } from "../../lib/core/command.ts";
 import { realHost } from "../../lib/host/real.ts";
@@ -27,9 +27,12 @@ import { appendAll, appendChanges, paintAll, paintChanges } from "./writer.ts";
 
 const usage = "usage: corium console TTY | corium console --once\n";
 const pollMs = 2_000;
-/** A slow machine is looked at less often: looking costs it what it needs for its work. But who waits must see it end. */
-const restPerLook = 4;
-const longestRestMs = 10_000;
+/**
+ * The console polls a slow machine less often, because polling takes resources from the machine's real work. The pause
+ * is capped so that a waiting operator sees the work finish.
+ */
+const pauseToPollDurationRatio = 4;
+const maxPauseMs = 10_000;
 
 export const consoleCommand: Command = async (argv, io) => {
   const [name] = argv;
@@ -39,13 +42,13 @@ export const consoleCommand: Command = async (argv, io) => {
   }
   if (name === "--once") {
     io.out(
-      renderLines(await gather())
+      renderLines(await collectView())
         .map((line) => `${line}\n`)
         .join(""),
     );
     return 0;
   }
-  return onTty(name, io, (tty) => show(tty, io));
+  return onTty(name, io, (tty) => runConsoleLoop(tty, io));
 };
 
 const host = realHost();
@@ -54,10 +57,10 @@ const get = socketGet(paths.socket);
 const call = socketCall(paths.socket, (ms) => host.clock.sleep(ms));
 const addresses = addressFeed(host);
 const events = eventFeed(get);
-const gather = () => gatherView({ host, paths, get, addresses, events, version });
+const collectView = () => gatherView({ host, paths, get, addresses, events, version });
 
-async function show(tty: Tty, io: CommandIo): Promise<void> {
-  let shown: readonly string[] | undefined;
+async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
+  let displayedLines: readonly string[] | undefined;
   let lastNode: ConsoleView["node"];
   let misses = 0;
   const terminal = terminalOn(tty, host, io.signal);
@@ -65,50 +68,56 @@ async function show(tty: Tty, io: CommandIo): Promise<void> {
   while (!io.signal.aborted) {
     const line = await terminal.nextLine(0);
     if (line !== undefined) {
-      const read = readTyped(line);
-      const key = read.kind === "text" ? read.text.toLowerCase() : "";
-      const isDone = view !== undefined && (await talk(key, view, terminal, io.signal));
-      if (!isDone) await look(key);
-      // A serial log just goes on, but for who asks to see all again.
-      shown = tty.isScreen || isDone || read.kind === "empty" ? undefined : shown;
+      const input = readTyped(line);
+      const key = input.kind === "text" ? input.text.toLowerCase() : "";
+      const isDone = view !== undefined && (await runDialogueForKey(key, view, terminal, io.signal));
+      if (!isDone) await showDetailView(key);
+      // A serial console only gets the changed lines, unless the operator presses Enter to see everything again.
+      displayedLines = tty.isScreen || isDone || input.kind === "empty" ? undefined : displayedLines;
     }
     const stamp = await readDatabaseStamp(host, paths);
-    const began = host.clock.monotonicMs();
-    const fresh = await gather();
-    const tookMs = host.clock.monotonicMs() - began;
+    const startedMs = host.clock.monotonicMs();
+    const fresh = await collectView();
+    const tookMs = host.clock.monotonicMs() - startedMs;
     view = bridge(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;
     lastNode = fresh.node ?? lastNode;
     const next = tty.isScreen ? renderScreen(view) : [...renderLines(view), keysLine(view)];
-    if (shown === undefined) await tty.write(tty.isScreen ? paintAll(next) : appendAll(next));
+    if (displayedLines === undefined) await tty.write(tty.isScreen ? paintAll(next) : appendAll(next));
     else {
-      const text = tty.isScreen ? paintChanges(shown, next) : appendChanges(shown, next);
+      const text = tty.isScreen ? paintChanges(displayedLines, next) : appendChanges(displayedLines, next);
       if (text !== "") await tty.write(text);
     }
-    shown = next;
+    displayedLines = next;
     const isHealthy = fresh.node?.health.verdict === "healthy" && fresh.node.kubernetes?.nodeStarting !== true;
     const isUnchanged = async (): Promise<boolean> =>
       isHealthy && !io.signal.aborted && (await readDatabaseStamp(host, paths)) === stamp;
     if (isIdle(view.node)) await pauseWhileIdle(terminal, host, isUnchanged);
-    else if (!terminal.hasLine()) await terminal.pause(Math.max(pollMs, Math.min(restPerLook * tookMs, longestRestMs)));
+    else if (!terminal.hasLine())
+      await terminal.pause(Math.max(pollMs, Math.min(pauseToPollDurationRatio * tookMs, maxPauseMs)));
   }
 
-  async function look(key: string): Promise<void> {
+  async function showDetailView(key: string): Promise<void> {
     const lines = key === "" ? undefined : await viewFor(key, get);
     if (lines === undefined) return;
     await tty.write(tty.isScreen ? paintAll([...lines.slice(0, 22), "", "Enter goes back"]) : appendAll(lines));
-    // On a screen the view stays until the next line; a serial log just goes on.
-    if (tty.isScreen) await untilLine();
+    // On a screen, the detail view stays until the next line is typed. A serial console keeps scrolling.
+    if (tty.isScreen) await waitForLine();
   }
-  /** The line that ends a view may be the key of the next one. */
-  async function untilLine(): Promise<void> {
+  /** Waits for a line, but consumes it only if it is empty, because it may be the key for the next view. */
+  async function waitForLine(): Promise<void> {
     while (!terminal.hasLine() && !io.signal.aborted) await terminal.pause(pollMs);
     if (terminal.isEmptyNext()) await terminal.nextLine(0);
   }
 }
 
-/** `false`: the key begins no dialogue. */
-async function talk(key: string, view: ConsoleView, terminal: QueuedTerminal, signal: AbortSignal): Promise<boolean> {
+/** Runs the dialogue that belongs to `key`. Returns false if the key starts no dialogue. */
+async function runDialogueForKey(
+  key: string,
+  view: ConsoleView,
+  terminal: QueuedTerminal,
+  signal: AbortSignal,
+): Promise<boolean> {
   switch (key) {
     case "a":
       await converse(terminal, beginArray(), { step: stepArray, perform: call, signal });

@@ -1,11 +1,11 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-/** `script` gives the command a real terminal, `/dev/tty` is its name inside. */
-test("on a real terminal it shows the node, answers a key, and ends when it is told to", async () => {
+/** `script` gives the command a real terminal, which the command sees as `/dev/tty`. */
+test("shows the node on a real terminal, responds to keys, and exits when killed", async () => {
   const main = join(import.meta.dir, "../..", "main.ts");
   const child = Bun.spawn(["script", "-qefc", `exec '${process.execPath}' '${main}' console /dev/tty`, "/dev/null"], {
     stdin: "pipe",
@@ -19,7 +19,7 @@ test("on a real terminal it shows the node, answers a key, and ends when it is t
     for await (const chunk of child.stdout) text += decoder.decode(chunk).replaceAll("\r", "");
     isOver = true;
   })();
-  const until = async (pattern: RegExp): Promise<void> => {
+  const waitForOutput = async (pattern: RegExp): Promise<void> => {
     for (let tries = 0; !pattern.test(text) && !isOver; tries++) {
       if (tries > 200) throw new Error(`never saw ${pattern} in: ${text}`);
       await Bun.sleep(50);
@@ -27,19 +27,19 @@ test("on a real terminal it shows the node, answers a key, and ends when it is t
     expect(text).toMatch(pattern);
   };
   try {
-    await until(/phase: /);
+    await waitForOutput(/phase: /);
     expect(text).not.toContain("\x1b");
-    await until(/keys: l log/);
+    await waitForOutput(/keys: l log/);
     void child.stdin.write("c\n");
-    await until(/configuration: |api: .*\n[^]*api: /);
+    await waitForOutput(/configuration: |api: .*\n[^]*api: /);
     void child.stdin.write("p\n");
-    await until(/power:\n[^]*q to go back:/);
+    await waitForOutput(/power:\n[^]*q to go back:/);
     void child.stdin.write("\x1b[A\n");
-    await until(/power:\n[^]*power:\n/);
+    await waitForOutput(/power:\n[^]*power:\n/);
     void child.stdin.write("r\n");
-    await until(/type: \S/);
+    await waitForOutput(/type: \S/);
     void child.stdin.write("no name of this machine\n");
-    await until(/that is not \S+\nnothing was changed/);
+    await waitForOutput(/that is not \S+\nnothing was changed/);
     expect(isOver).toBe(false);
   } finally {
     child.kill();

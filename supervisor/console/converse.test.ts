@@ -10,7 +10,7 @@ const step = (state: State, input: Input): Turn<State, string> => {
   return text === "yes" ? { state: "sent", lines: ["sending"], request: "do it" } : { state, lines: ["again:"] };
 };
 
-function terminal(isScreen: boolean, typed: (string | undefined)[]) {
+function fakeTerminal(isScreen: boolean, typed: (string | undefined)[]) {
   let written = "";
   let forgotten = 0;
   const port: Terminal = {
@@ -24,27 +24,27 @@ function terminal(isScreen: boolean, typed: (string | undefined)[]) {
 }
 const perform = async (): Promise<Answer> => ({ ok: true, json: {} });
 
-describe("a dialogue on a terminal", () => {
-  test("questions work on a serial line: plain lines, no cursor control", async () => {
-    const { port, written } = terminal(false, ["no", "yes"]);
+describe("runDialogue", () => {
+  test("writes plain lines without cursor control on a serial console", async () => {
+    const { port, written } = fakeTerminal(false, ["no", "yes"]);
     await converse(port, { state: "asked", lines: ["sure?"] } as Turn<State, string>, { step, perform });
     expect(written()).toBe("\r\nsure?\r\n\r\nagain:\r\n\r\nsending\r\n\r\ndone\r\n");
   });
 
-  test("a screen is painted, and its last words stay until Enter", async () => {
-    const { port, written } = terminal(true, ["yes", ""]);
+  test("repaints a screen and keeps the final message until Enter is pressed", async () => {
+    const { port, written } = fakeTerminal(true, ["yes", ""]);
     await converse(port, { state: "asked", lines: ["sure?"] } as Turn<State, string>, { step, perform });
     expect(written()).toEndWith("\x1b[2J\x1b[Hdone\r\n\r\nEnter goes back");
   });
 
-  test("what was typed or pasted before the question stood there answers nothing", async () => {
-    const { port, forgotten } = terminal(false, ["yes"]);
+  test("discards input that was typed or pasted before the prompt appeared", async () => {
+    const { port, forgotten } = fakeTerminal(false, ["yes"]);
     await converse(port, { state: "asked", lines: ["sure?"] } as Turn<State, string>, { step, perform });
     expect(forgotten()).toBe(2);
   });
 
-  test("nobody types: it ends", async () => {
-    const { port, written } = terminal(false, [undefined]);
+  test("times out when nobody types", async () => {
+    const { port, written } = fakeTerminal(false, [undefined]);
     await converse(port, { state: "asked", lines: ["sure?"] } as Turn<State, string>, { step, perform });
     expect(written()).toContain("too late");
   });

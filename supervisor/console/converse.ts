@@ -1,4 +1,4 @@
-/** Carries a dialogue out on a terminal: shows each turn, makes its request, waits for a line. */
+/** Runs a dialogue on a terminal: displays each step, executes its request, and waits for a line of input. */
 import type { Answer, Input, Turn } from "./dialogue.ts";
 import { PATIENCE_MS } from "./dialogue.ts";
 import { readTyped } from "./typed.ts";
@@ -13,11 +13,11 @@ export interface Conversation<S, R> {
 export interface Terminal {
   readonly isScreen: boolean;
   readonly write: (text: string) => Promise<void>;
-  /** The next line typed; undefined when none came in time, or the program is to end. */
+  /** Returns the next typed line, or undefined on timeout or when the program is shutting down. */
   readonly nextLine: (timeoutMs: number) => Promise<string | undefined>;
-  /** Lines that were typed and not read yet. */
+  /** Discards lines that were typed but not yet read. */
   readonly forget: () => void;
-  /** Whether what is typed is shown; `false`: the terminal can't be told. */
+  /** Turns the echo of typed characters on or off. Returns false if the terminal cannot be configured. */
   readonly setEcho: (isOn: boolean) => Promise<boolean>;
 }
 
@@ -28,29 +28,29 @@ export async function converse<S, R>(
   first: Turn<S, R>,
   { step, perform, signal }: Conversation<S, R>,
 ): Promise<void> {
-  let turn = first;
+  let current = first;
   while (signal?.aborted !== true) {
-    const isOver = turn.state === undefined;
-    // On a screen the last words would be painted over at once.
-    const lines = isOver && terminal.isScreen ? [...turn.lines, "", "Enter goes back"] : turn.lines;
+    const isOver = current.state === undefined;
+    // On a screen, the final message would be overwritten immediately, so the dialogue waits for Enter.
+    const lines = isOver && terminal.isScreen ? [...current.lines, "", "Enter goes back"] : current.lines;
     if (lines.length > 0) {
       await terminal.write(terminal.isScreen ? paintAll(lines.slice(-ROWS)) : appendAll(lines));
     }
-    const { state, request } = turn;
+    const { state, request } = current;
     if (state === undefined) {
       terminal.forget();
       if (terminal.isScreen) await terminal.nextLine(PATIENCE_MS);
       return;
     }
     if (request !== undefined) {
-      turn = step(state, { kind: "answer", answer: await perform(request) });
+      current = step(state, { kind: "answer", answer: await perform(request) });
       continue;
     }
-    // What was typed, or pasted, before the question stood there is no answer to it.
+    // Input that was typed or pasted before the prompt appeared must not count as the reply.
     terminal.forget();
-    const isAskable = turn.isHidden !== true || (await terminal.setEcho(false));
-    const line = isAskable ? await terminal.nextLine(PATIENCE_MS) : undefined;
-    if (turn.isHidden === true) await terminal.setEcho(true);
-    turn = step(state, line === undefined ? { kind: "timeout" } : readTyped(line));
+    const canPrompt = current.isHidden !== true || (await terminal.setEcho(false));
+    const line = canPrompt ? await terminal.nextLine(PATIENCE_MS) : undefined;
+    if (current.isHidden === true) await terminal.setEcho(true);
+    current = step(state, line === undefined ? { kind: "timeout" } : readTyped(line));
   }
 }

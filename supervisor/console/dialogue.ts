@@ -1,34 +1,37 @@
 /**
- * Questions and answers on a terminal, as a pure machine: a state, what came in, the next state with the lines that
- * are shown. Whatever changes something is a request, made only after a name was typed that the screen has shown.
+ * A console dialogue is a pure state machine: a state and an input give the next state and the lines to display. Every
+ * change is a request, which is sent only after the operator has typed a name shown on the screen.
  */
 import { printable, wrap, COLUMNS } from "./frame.ts";
 import type { Typed } from "./typed.ts";
 
 export type Answer =
   | { readonly ok: true; readonly json: unknown }
-  /** What went wrong, ready to be shown. */
-  /** `isBegun`: it was done or begun, or nobody knows: the answer was lost. */
+  /** `lines` holds the error message, formatted for display. */
+  /** `isBegun` is set if the change was completed or started, or may have been because the response was lost. */
   | { readonly ok: false; readonly lines: readonly string[]; readonly isBegun?: true };
 
 export type Input = Typed | { readonly kind: "answer"; readonly answer: Answer } | { readonly kind: "timeout" };
 
 export interface Turn<S, R> {
-  /** Absent: the dialogue is over. */
+  /** The next state, or undefined when the dialogue has ended. */
   readonly state?: S;
   readonly lines: readonly string[];
-  /** Is carried out; its answer is the next input. Without one a line is waited for. */
+  /**
+   * A request to execute, whose response becomes the next input. Without a request, the dialogue waits for a typed
+   * line.
+   */
   readonly request?: R;
-  /** What is typed next is a secret. */
+  /** Set when the next input is a secret and must not be echoed. */
   readonly isHidden?: true;
 }
 
-/** For so long nobody types: then the screen is the node's again. */
+/** After this long without input, the dialogue ends and the console shows the node's status again. */
 export const PATIENCE_MS = 120_000;
 
 export const NOTHING_CHANGED = "nothing was changed";
 
-/** Last words. */
+/** Returns the final step of a dialogue, with the given closing message. */
 export function over(...lines: readonly string[]): { readonly lines: readonly string[] } {
   return { lines: shown(lines) };
 }
@@ -36,13 +39,13 @@ export function over(...lines: readonly string[]): { readonly lines: readonly st
 export const isCancel = (input: Input): boolean =>
   input.kind === "cancel" || input.kind === "timeout" || (input.kind === "text" && /^q(uit)?$/i.test(input.text));
 
-/** The words have to be typed as they are shown; only blanks in between may differ. */
+/** Returns true if the input equals the phrase exactly, apart from repeated spaces. */
 export const isTyped = (input: Input, words: string): boolean =>
   input.kind === "text" && input.text.replace(/ +/g, " ") === words;
 
-/** Plain characters, no line wider than a terminal. */
+/** Replaces unprintable characters and wraps the lines to the terminal's width. */
 export const shown = (lines: readonly string[]): readonly string[] =>
   lines.flatMap((line) => wrap(printable(line), COLUMNS));
 
-/** What has to be typed, on a line of its own. */
+/** Formats the line that tells the operator which confirmation phrase to type. */
 export const ask = (words: string): string => `type: ${words}`;

@@ -5,7 +5,7 @@ import type { ConsoleView } from "./model.ts";
 import { bridge, COLUMNS, keysLine, renderLines, renderScreen, ROWS, wrap } from "./frame.ts";
 import { appendChanges, paintAll, paintChanges } from "./writer.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const fingerprint = "SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU";
@@ -32,12 +32,12 @@ const node = (changes: Partial<NodeAnswer> = {}): NodeAnswer => ({
   ...changes,
 });
 
-describe("frame", () => {
-  test("a trial shows the release that is kept to, the target, the newest failure and what is waited for", () => {
+describe("status screen", () => {
+  test("during a trial boot, shows the running release, the target, the newest failure and the current wait", () => {
     const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
-    const alone = { running: release("1.0.0"), failed: [], snapshots: [] };
+    const noUpgrade = { running: release("1.0.0"), failed: [], snapshots: [] };
     const failed = ["1.0.2", "1.0.1"].map((version) => ({ ...release(version), at: "TIME", reason: "k0s looped" }));
-    const upgrade = { ...alone, failed, target: { ...release("1.1.0"), state: "trial" } } as const;
+    const upgrade = { ...noUpgrade, failed, target: { ...release("1.1.0"), state: "trial" } } as const;
     const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to answer" };
     expect(renderLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
       "waiting: k0s to answer",
@@ -45,37 +45,42 @@ describe("frame", () => {
       "target release: 1.1.0 (01234567), k0s v1.36.3+k0s.2, on trial",
       "failed release: 1.0.2 (01234567), TIME: k0s looped",
     ]);
-    expect(renderLines(view({ node: node({ upgrade: alone }) }))).toEqual(renderLines(view({ node: node() })));
+    expect(renderLines(view({ node: node({ upgrade: noUpgrade }) }))).toEqual(renderLines(view({ node: node() })));
   });
 
-  test("an unclaimed node shows code, fingerprint and the line to type, for whoever reads any console", () => {
+  test("shows the claim code, the fingerprint and the enroll command on an unclaimed node", () => {
     const lines = renderLines(view({ enrolment: { code: "ABCD-1234", fingerprint } }));
     expect(lines).toContain("claim code: ABCD-1234");
     expect(lines).toContain(`fingerprint: ${fingerprint}`);
     expect(lines).toContain(`claim with: cctl enroll 192.168.1.10 --code ABCD-1234 --fingerprint ${fingerprint}`);
   });
 
-  test("why no place gave a document stands below the claim code, on a screen of the usual size too", () => {
-    const looked = ["/etc/corium has no config.yaml", "/dev/sdb1 has no label: CORIUM or CIDATA is wanted"];
-    const bootstrap = { state: "idle", kind: "install", message: "waiting to be claimed", looked } as const;
+  test("lists why no document was found below the claim code, and fits both on a standard screen", () => {
+    const searchResults = ["/etc/corium has no config.yaml", "/dev/sdb1 has no label: CORIUM or CIDATA is wanted"];
+    const bootstrap = {
+      state: "idle",
+      kind: "install",
+      message: "waiting to be claimed",
+      looked: searchResults,
+    } as const;
     const screen = renderScreen(view({ enrolment: { code: "ABCD-1234", fingerprint }, bootstrap }));
     const code = screen.indexOf("claim code: ABCD-1234");
     expect(code).toBeGreaterThan(0);
-    expect(looked.map((line) => screen.indexOf(`no document: ${line}`) > code)).toEqual([true, true]);
+    expect(searchResults.map((line) => screen.indexOf(`no document: ${line}`) > code)).toEqual([true, true]);
   });
 
-  test("a claimed node shows no code even while the file is still there", () => {
+  test("hides the claim code of a claimed node even if the enrollment file still exists", () => {
     const text = renderLines(view({ enrolment: { code: "ABCD-1234", fingerprint }, node: node() })).join("\n");
     expect(text).not.toContain("ABCD-1234");
   });
 
-  test("a node that anyone may claim, or somebody claimed without a code, says so loudly", () => {
+  test("warns when a node can be claimed, or was claimed, without a code", () => {
     expect(renderLines(view({ enrolment: { fingerprint } })).join("\n")).toContain("claim code: NONE IS ASKED FOR");
     const taken = renderLines(view({ node: node({ management: { claimedBy: "x", unauthenticated: true } }) }));
     expect(taken.join("\n")).toContain("claimed by: somebody who showed no code");
   });
 
-  test("the running step, what it waits for, and a failure with its cause and cure", () => {
+  test("shows the running step, its wait, and a failure with its cause and hint", () => {
     const lines = renderLines(
       view({
         bootstrap: {
@@ -94,7 +99,7 @@ describe("frame", () => {
     expect(lines).toContain("phase: provisioning");
   });
 
-  test("work is told from a wait, and what was never made is not missing", () => {
+  test("distinguishes working from waiting, and does not report mounts that are not yet created", () => {
     const bootstrap = { state: "running" as const, kind: "bootstrap" as const, message: "writing 161 MiB into slot A" };
     const mounts = [{ path: "/var/lib/k0s", source: "", filesystem: "ext4", mounted: false }];
     const lines = renderLines(
@@ -104,7 +109,7 @@ describe("frame", () => {
     expect(lines.join("\n")).not.toContain("not mounted");
   });
 
-  test("pending and drifted say the first reason and how many more there are; in sync says nothing", () => {
+  test("shows the first reason and a count for a pending or drifted config, and nothing when in sync", () => {
     const configLines = (state: NodeAnswer["config"]["state"], reasons: readonly string[]): readonly string[] =>
       renderLines(view({ node: node({ config: { state, reasons } }) })).filter((line) => line.startsWith("config:"));
     expect(configLines("in-sync", [])).toEqual([]);
@@ -112,7 +117,7 @@ describe("frame", () => {
     expect(configLines("pending", ["a", "b", "c"])).toEqual(["config: pending: a (and 2 more)"]);
   });
 
-  test("an API that misses an answer or two changes nothing on the screen, one that stays away is named", () => {
+  test("keeps the last status through brief API outages and reports a longer one", () => {
     const last = node();
     const silent = view({ apiProblem: "not answering yet" });
     expect(renderLines(bridge(silent, last, 0))).toEqual(renderLines(view({ node: last })));
@@ -120,7 +125,7 @@ describe("frame", () => {
     expect(renderLines(bridge(silent, undefined, 0))).toContain("api: not answering yet");
   });
 
-  test("the keys fit one line, and are those that do something here", () => {
+  test("lists only the keys that currently apply, on one line", () => {
     const live = keysLine(view({ boot: { mode: "live" } }));
     expect(live).toBe("keys: l log, d disks, n network, c config, i install, t retry, p power, Enter");
     const serving = keysLine(view({ node: node(), boot: { mode: "disk" } }));
@@ -130,7 +135,7 @@ describe("frame", () => {
     expect(renderScreen(view({ boot: { mode: "live" } })).at(-1)).toBe(live);
   });
 
-  test("a locked volume is named with the key that opens it, which stands there only then", () => {
+  test("shows a locked volume and offers the unlock key", () => {
     const volumes = [
       { name: "vault", unlock: "tpm2", state: "locked" },
       { name: "attic", unlock: "passphrase", state: "missing" },
@@ -143,7 +148,7 @@ describe("frame", () => {
     expect(keysLine(locked).length).toBeLessThanOrEqual(COLUMNS);
   });
 
-  test("an add-on with which something is wrong is there with its reason, and does not fill the screen", () => {
+  test("shows a failing add-on with a truncated reason", () => {
     const addons = [
       { name: "db", state: "released", version: "1.2.0" },
       { name: "web", state: "failing", problem: "no matches for kind ".repeat(50) },
@@ -153,14 +158,14 @@ describe("frame", () => {
     expect(lines[0]?.length).toBeLessThan(3 * COLUMNS);
   });
 
-  test("the stand-in is named as what it is", () => {
+  test("labels the k0s simulator as not being Kubernetes", () => {
     const lines = renderLines(
       view({ node: node({ kubernetes: { version: "v1-sim", service: "k0s", active: true, standIn: true } }) }),
     );
     expect(lines.join("\n")).toContain("NOT KUBERNETES");
   });
 
-  test("a node that starts for the first time says what it waits for, and k0s why it ended", () => {
+  test("shows what a starting node waits for, and why k0s exited", () => {
     const k0s = { version: "v1", service: "k0scontroller", active: true, nodeReady: false } as const;
     const nodeMessage = "waiting for the network plug-in";
     const starting = renderLines(view({ node: node({ kubernetes: { ...k0s, nodeStarting: true, nodeMessage } }) }));
@@ -170,7 +175,7 @@ describe("frame", () => {
     expect(ended).toContain("k0s: it ended and is started again (no quorum)");
   });
 
-  test("a mirrored system with one disk gone says so before anybody claimed it; what a document asks for waits", () => {
+  test("shows a degraded system mirror on an unclaimed node, but not the document's arrays", () => {
     const array = { level: "raid1", state: "degraded", active: 1, expected: 2 };
     const arrays = [
       { ...array, name: "system" },
@@ -180,13 +185,13 @@ describe("frame", () => {
     expect(lines.filter((line) => line.startsWith("array:"))).toEqual(["array: system raid1 degraded 1/2"]);
   });
 
-  test("an array that is scrubbed was said to be rebuilding", () => {
+  test("reports an array under check as scrubbed, not rebuilding", () => {
     const arrays = [{ name: "data", level: "raid1", state: "checking", active: 2, expected: 2, progressPercent: 12.7 }];
     const lines = renderLines(view({ node: node({ storage: { arrays, mounts: [] } }) }));
     expect(lines).toContain("array: data raid1 checking 2/2, scrubbed 12 %");
   });
 
-  test("arrays, overlay, virtual address and mounts that are missing", () => {
+  test("shows arrays, the overlay, the virtual IP and missing mounts", () => {
     const lines = renderLines(
       view({
         node: node({
@@ -207,7 +212,7 @@ describe("frame", () => {
     expect(lines).toContain("vip: 192.168.1.50, held here");
   });
 
-  test("an address that is gone is on the screen: a person stands there with a cable", () => {
+  test("shows a lost address as a problem", () => {
     const checks = [{ name: "address", ok: false, message: "this node entered service with 192.0.2.2" }];
     const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
     expect(renderLines(view({ node: node({ health }) }))).toContain(
@@ -215,13 +220,13 @@ describe("frame", () => {
     );
   });
 
-  test("a controller that stood down says why, and what to type", () => {
+  test("shows why a controller is fenced", () => {
     const checks = [{ name: "stood down", ok: false, message: "the cluster was restored on n4" }];
     const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
     expect(renderLines(view({ node: node({ health }) }))).toContain("problem: the cluster was restored on n4");
   });
 
-  test("two holders of the virtual address, or none, can't be overlooked", () => {
+  test("shows who holds the virtual IP, including several holders or none", () => {
     const vipLine = (ha: NonNullable<NodeAnswer["ha"]>) =>
       renderLines(view({ node: node({ ha }) })).find((line) => line.startsWith("vip:"));
     const [vip, others] = ["192.168.1.50", ["52:54:00:00:00:02"]];
@@ -235,7 +240,7 @@ describe("frame", () => {
     expect(vipLine({ vip, holder: false })).toBe("vip: 192.168.1.50, not held here");
   });
 
-  test("a peer that is not heard is there with its cause; one that nobody sends to is no trouble", () => {
+  test("shows a silent peer with its cause, but not an idle peer", () => {
     const peers = [
       { publicKey: "a", state: "up", lastHandshake: "2026-01-02T03:04:05Z" },
       { publicKey: "b", endpoint: "192.0.2.1:51820", state: "silent", cause: "no handshake ever with 192.0.2.1:51820" },
@@ -248,7 +253,7 @@ describe("frame", () => {
     ]);
   });
 
-  test("whatever a disk or a document calls itself, a screen is 24 lines of at most 80 plain characters", () => {
+  test("renders 24 lines of at most 80 printable characters for any hostname and error text", () => {
     fc.assert(
       fc.property(
         fc.string({ unit: "binary" }),
@@ -262,7 +267,7 @@ describe("frame", () => {
     );
   });
 
-  test("wrapping loses no word", () => {
+  test("keeps every word when wrapping", () => {
     fc.assert(
       fc.property(fc.array(fc.stringMatching(/^[a-z]{1,30}$/), { minLength: 1, maxLength: 40 }), (words) => {
         const lines = wrap(words.join(" "), COLUMNS);
@@ -273,16 +278,18 @@ describe("frame", () => {
   });
 });
 
-/** A terminal of a few lines of code: CUP, EL, clear, CR LF. */
-function terminal(): { feed(text: string): void; rows(): string[] } {
+/** A minimal terminal emulator that handles cursor position (CUP), erase line (EL), clear screen and CR LF. */
+function createTerminalEmulator(): { feed(text: string): void; rows(): string[] } {
   const cells = new Map<number, string>();
   let [row, column] = [0, 0];
   return {
     feed: (text) => {
       // Escapes are made visible first, so that the pattern needs no control characters.
       const visible = text.replaceAll("\x1b[", "\u241b").replaceAll("\r\n", "\u240d");
-      for (const [token, place, erase] of visible.matchAll(/\u241b(\d+;1H|H)|\u241b(2J|K)|\u240d|[^\u241b\u240d]+/g)) {
-        if (place !== undefined) [row, column] = [place === "H" ? 0 : Number.parseInt(place, 10) - 1, 0];
+      for (const [token, position, erase] of visible.matchAll(
+        /\u241b(\d+;1H|H)|\u241b(2J|K)|\u240d|[^\u241b\u240d]+/g,
+      )) {
+        if (position !== undefined) [row, column] = [position === "H" ? 0 : Number.parseInt(position, 10) - 1, 0];
         else if (erase === "2J") cells.clear();
         else if (erase === "K") cells.set(row, (cells.get(row) ?? "").slice(0, column));
         else if (token === "\u240d") [row, column] = [row + 1, 0];
@@ -301,26 +308,26 @@ describe("writer", () => {
   const line = fc.stringMatching(/^[ -~]{0,80}$/);
   const screen = fc.array(line, { minLength: ROWS, maxLength: ROWS });
 
-  test("after any two paints a terminal shows the second, and nothing is sent when nothing changed", () => {
+  test("shows the second of any two screens after a repaint, and sends nothing if they are equal", () => {
     fc.assert(
       fc.property(screen, screen, (before, after) => {
-        const seen = terminal();
-        seen.feed(paintAll(before));
-        seen.feed(paintChanges(before, after));
-        expect(seen.rows()).toEqual(after.map((row) => row.trimEnd()));
+        const emulator = createTerminalEmulator();
+        emulator.feed(paintAll(before));
+        emulator.feed(paintChanges(before, after));
+        expect(emulator.rows()).toEqual(after.map((row) => row.trimEnd()));
         expect(paintChanges(after, after)).toBe("");
       }),
     );
   });
 
-  test("a serial line gets only what is new, without cursor control", () => {
+  test("sends only new lines to a serial console, without cursor control", () => {
     const text = appendChanges(["phase: starting", "step: a"], ["phase: starting", "step: b", "waiting: c"]);
     expect(text).toBe("step: b\r\nwaiting: c\r\n");
     expect(appendChanges(["a", "b"], ["a"])).toBe("");
   });
 });
 
-test("the hint of a warning stood behind a question mark instead of on its own line", () => {
+test("prints the hint of a warning on its own line", () => {
   const lines = renderLines(view({ bootstrap: { kind: "bootstrap", state: "running", warnings: ["a\n  hint: b"] } }));
   expect(lines.join("\n")).toContain("warning: a\n  hint: b");
 });

@@ -1,6 +1,6 @@
 /**
- * Status → lines of text. Pure, plain ASCII, no cursor control: what a serial log, a screen reader and a test see.
- * The prefixes up to the colon are stable; tests and people search for them.
+ * Renders the node's status as lines of plain ASCII without cursor control, so that a serial log, a screen reader and a
+ * test all see the same text. The prefixes before the colon are stable, because tests and people search for them.
  */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
@@ -10,33 +10,32 @@ import type { ConsoleView } from "./model.ts";
 import { warningLine } from "../node/bootstrap-status.ts";
 import { releaseLines } from "../status/upgrade-lines.ts";
 
-/** Width and height that every terminal has. */
+/** Every terminal has at least this width and height. */
 export const COLUMNS = 80;
 export const ROWS = 24;
 
-/** What a person can type, each followed by Enter; Enter alone shows all again. */
+/** Renders the list of available keys. Each key is followed by Enter, and Enter alone redraws everything. */
 export function keysLine(view: ConsoleView): string {
   if (view.otherBoard !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, Enter";
   const more = view.boot?.mode === "live" ? " i install," : isInService(view) ? " r previous," : "";
-  // One line of 80 columns.
+  // Only one of these keys is listed, so that the line fits in 80 columns.
   const last = hasLocked(view) ? " u unlock," : isClockWrong(view) ? " s set time," : " c config,";
   return `keys: l log, d disks, n network,${last}${more} t retry, p power, Enter`;
 }
 
-/** Nothing goes on until it is set, by a time server or by a person. */
+/** Returns true while bootstrap is blocked until an NTP server or an operator sets the clock. */
 const isClockWrong = ({ bootstrap }: ConsoleView): boolean => bootstrap?.message?.startsWith(CLOCK_IS_WRONG) ?? false;
 
-/** An encrypted volume waits for a key. */
 export const hasLocked = ({ node }: Pick<ConsoleView, "node">): boolean =>
   node?.storage.volumes?.some(({ state }) => state === "locked") ?? false;
 
-export const isInService = ({ node }: Pick<ConsoleView, "node">): boolean => isMade(node);
+export const isInService = ({ node }: Pick<ConsoleView, "node">): boolean => isProvisioned(node);
 
-/** What the screen calls this node, and what is typed to confirm. */
+/** Returns the node name that the console displays, which is also the name the operator types to confirm an action. */
 export const nameShown = ({ node, hostname }: Pick<ConsoleView, "node" | "hostname">): string =>
   printable(node?.hostname ?? hostname);
 
-/** Most important first; on a screen the tail is cut. */
+/** Renders the status with the most important lines first, because a screen cuts off the rest. */
 export function renderLines(view: ConsoleView): readonly string[] {
   return [
     ...renderIdentity(view),
@@ -50,19 +49,23 @@ export function renderLines(view: ConsoleView): readonly string[] {
     ...renderKubernetes(view.node),
     ...renderAddons(view.node),
     ...renderArrays(view.node),
-    ...(isMade(view.node)
+    ...(isProvisioned(view.node)
       ? [...renderVolumes(view.node), ...renderMounts(view.node), ...renderNetwork(view.node)]
       : []),
     ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
     ...renderCheck(view.node, "address"),
-    ...view.events.slice(-4).map((event) => `event: ${timeOf(event.atMs)} ${event.message}`),
+    ...view.events.slice(-4).map((event) => `event: ${formatTimeOfDay(event.atMs)} ${event.message}`),
   ].map(printable);
 }
 
-/** Before that, what its document asks for is not missing: it was never there. */
-const isMade = (node: NodeAnswer | undefined): boolean => node?.phase === "in-service" || node?.phase === "degraded";
+/**
+ * Until a node is provisioned, the things its document declares have not been created, so they must not be reported as
+ * missing.
+ */
+const isProvisioned = (node: NodeAnswer | undefined): boolean =>
+  node?.phase === "in-service" || node?.phase === "degraded";
 
-/** The same on a screen of fixed size: wrapped, cut, keys on the last line. */
+/** Renders the status for a fixed-size screen: wrapped, truncated, and with the key help on the last line. */
 export function renderScreen(view: ConsoleView, columns = COLUMNS, rows = ROWS): readonly string[] {
   const wrapped = renderLines(view).flatMap((line) => wrap(line, columns));
   const body = wrapped.slice(0, rows - 1);
@@ -70,7 +73,10 @@ export function renderScreen(view: ConsoleView, columns = COLUMNS, rows = ROWS):
   return [...body, keysLine(view).slice(0, columns)];
 }
 
-/** A machine that is busy may be late with an answer or two: that is no reason to draw everything anew. */
+/**
+ * Reuses the last node status for up to three missed API responses. A busy machine may respond late, which is no reason
+ * to redraw the screen.
+ */
 export function bridge(view: ConsoleView, last: NodeAnswer | undefined, misses: number): ConsoleView {
   if (view.node !== undefined || last === undefined || misses >= 3) return view;
   const { apiProblem: _, ...rest } = view;
@@ -93,40 +99,43 @@ function renderIdentity(view: ConsoleView): string[] {
     node?.role === undefined
       ? []
       : [`role: ${node.role}${node.cluster === undefined ? "" : ` of cluster ${node.cluster}`}`];
-  const shown = view.addresses.map(({ link, address }) => `${link} ${address}`).join(", ");
+  const addressList = view.addresses.map(({ link, address }) => `${link} ${address}`).join(", ");
   return [
     `Corium ${node?.os.booted.version ?? view.version}`,
     `name: ${nameShown(view)}`,
-    `address: ${shown === "" ? "none yet" : shown}`,
+    `address: ${addressList === "" ? "none yet" : addressList}`,
     `phase: ${phaseOf(view)}${view.boot?.slot === undefined ? "" : ` (slot ${view.boot.slot})`}`,
     ...role,
     ...(view.apiProblem === undefined ? [] : [`api: ${view.apiProblem}`]),
   ];
 }
 
-/** The running step and what it waits for; the operation when there is no word from bootstrap itself. */
+/**
+ * Renders the running bootstrap step and its progress message. Falls back to the current operation when bootstrap is
+ * not active.
+ */
 function renderWork({ bootstrap, node }: ConsoleView): string[] {
   const isOver = bootstrap === undefined || bootstrap.state === "done";
   const step = isOver ? node?.operation?.step : bootstrap.step?.title;
   const message = isOver ? node?.operation?.message : bootstrap.message;
   return [
     ...(step === undefined ? [] : [`step: ${step}`]),
-    ...(message === undefined || message === step ? [] : [workLine(message)]),
+    ...(message === undefined || message === step ? [] : [formatProgressLine(message)]),
     ...(bootstrap?.error ?? []).map((line, at) => (at === 0 ? `error: ${line}` : `  ${line.trim()}`)),
   ];
 }
 
-/** Below the claim code: nobody can go on without that. */
+/** Warnings go below the claim code, because the operator cannot continue if the code is pushed off the screen. */
 const renderWarnings = ({ bootstrap }: ConsoleView): string[] => [
   ...(bootstrap?.warnings ?? []).flatMap((text) => warningLine(text).split("\n")),
   ...(bootstrap?.looked ?? []).map((line) => `no document: ${line}`),
 ];
 
-/** A wait is told from work: one may be for a person. */
-const workLine = (message: string): string =>
+/** Waiting is labelled differently from working, because a wait may need the operator to act. */
+const formatProgressLine = (message: string): string =>
   /^waiting\b/.test(message) ? `waiting: ${message.replace(/^waiting (for )?/, "")}` : `doing: ${message}`;
 
-/** The first reason; `cctl diff` has all of them. */
+/** Shows only the first reason. `cctl diff` lists all of them. */
 function renderConfig(node: NodeAnswer | undefined): string[] {
   const { state, reasons } = node?.config ?? { state: "unconfigured", reasons: [] };
   if (state !== "pending" && state !== "drifted") return [];
@@ -136,10 +145,13 @@ function renderConfig(node: NodeAnswer | undefined): string[] {
   ];
 }
 
-/** The first line says which release was booted: the one that the node keeps to is named when there is another. */
+/**
+ * The first status line already shows the booted release, so the running release is listed only if there is also a
+ * target or a failed one.
+ */
 function renderReleases(node: NodeAnswer | undefined): string[] {
   if (node?.upgrade === undefined) return [];
-  // The screen is small: the newest failure, and the beginning of its reason.
+  // The screen is small, so it shows only the newest failure and the start of its reason.
   const lines = releaseLines({ ...node.upgrade, failed: node.upgrade.failed.slice(0, 1) });
   return lines.length === 1 ? [] : lines.map(([label, text]) => `${label} release: ${text}`.slice(0, 2 * COLUMNS));
 }
@@ -151,17 +163,15 @@ function renderClaim({ enrolment, node, addresses }: ConsoleView): string[] {
   if (node?.management.claimedBy !== undefined || enrolment === undefined) return [];
   const { code, fingerprint } = enrolment;
   const address = addresses[0]?.address.split("/")[0];
-  const shown = address?.includes(":") === true ? `[${address}]` : address;
+  const host = address?.includes(":") === true ? `[${address}]` : address;
   return [
     ...(code === undefined
       ? ["claim code: NONE IS ASKED FOR (api.insecure): anyone on this network can claim this node"]
       : [`claim code: ${code}`]),
     ...(fingerprint === undefined ? [] : [`fingerprint: ${fingerprint}`]),
-    ...(shown === undefined || fingerprint === undefined
+    ...(host === undefined || fingerprint === undefined
       ? []
-      : [
-          `claim with: cctl enroll ${shown}${code === undefined ? "" : ` --code ${code}`} --fingerprint ${fingerprint}`,
-        ]),
+      : [`claim with: cctl enroll ${host}${code === undefined ? "" : ` --code ${code}`} --fingerprint ${fingerprint}`]),
   ];
 }
 
@@ -179,17 +189,17 @@ function renderKubernetes(node: NodeAnswer | undefined): string[] {
   ];
 }
 
-/** Those with which something is wrong. */
+/** Lists only the add-ons that have a problem. */
 const renderAddons = (node: NodeAnswer | undefined): string[] =>
   (node?.addons ?? []).flatMap(({ name, problem }) =>
     problem === undefined ? [] : [`add-on: ${name}: ${problem.slice(0, 2 * COLUMNS)}`],
   );
 
-/** The system's own are there from the installation on. */
+/** The system array exists from installation onwards, so it is shown even before the node is provisioned. */
 function renderArrays(node: NodeAnswer | undefined): string[] {
   const arrays = node?.storage.arrays ?? [];
   return arrays
-    .filter(({ name, awaitsStart }) => isMade(node) || name === SYSTEM_ARRAY || awaitsStart !== undefined)
+    .filter(({ name, awaitsStart }) => isProvisioned(node) || name === SYSTEM_ARRAY || awaitsStart !== undefined)
     .map((array) => {
       const doing = array.state === "checking" ? "scrubbed" : "rebuilding";
       const progress = array.progressPercent === undefined ? "" : `, ${doing} ${Math.floor(array.progressPercent)} %`;
@@ -208,32 +218,34 @@ const renderVolumes = (node: NodeAnswer | undefined): string[] =>
     .filter((volume) => volume.state !== "open")
     .map(({ name, state }) => `volume: ${name} is ${state}${state === "locked" ? "; u opens it with its key" : ""}`);
 
-/** One that keeps k0s from starting, and says what to do. */
+/** Renders a failed health check that keeps k0s from starting. Its message tells the operator what to do. */
 const renderCheck = (node: NodeAnswer | undefined, check: "address" | "stood down"): string[] =>
   (node?.health.checks ?? [])
     .filter(({ name, ok }) => name === check && !ok)
     .map(({ message }) => `problem: ${message ?? check}`);
 
-const HEARD = new Set(["up", "narrow"]);
-/** Nothing is wrong with a peer that nobody sends to, or that has to call. */
-const QUIET = new Set(["idle", "waiting"]);
+const CONNECTED_PEER_STATES = new Set(["up", "narrow"]);
+/** A peer is not faulty if nothing is sent to it, or if it has to initiate the connection. */
+const INACTIVE_PEER_STATES = new Set(["idle", "waiting"]);
 
 function renderNetwork(node: NodeAnswer | undefined): string[] {
   const overlay = (node?.overlay ?? []).flatMap((link) => {
     const heard = link.peers.filter((peer) =>
-      peer.state === undefined ? peer.lastHandshake !== undefined : HEARD.has(peer.state),
+      peer.state === undefined ? peer.lastHandshake !== undefined : CONNECTED_PEER_STATES.has(peer.state),
     ).length;
-    const troubled = link.peers.filter(({ state, cause }) => cause !== undefined && !QUIET.has(state ?? ""));
+    const troubled = link.peers.filter(
+      ({ state, cause }) => cause !== undefined && !INACTIVE_PEER_STATES.has(state ?? ""),
+    );
     return [
       `overlay: ${link.name} ${link.up ? "up" : "down"} ${link.addresses.join(" ")}, heard ${heard} of ${link.peers.length} peers`,
-      // The others are behind the key n.
+      // The network view (key `n`) lists the remaining peers.
       ...troubled.slice(0, 2).map((peer) => `peer: ${peer.endpoint ?? peer.publicKey} ${peer.cause ?? ""}`),
     ];
   });
   return [...overlay, ...(node?.ha === undefined ? [] : [`vip: ${node.ha.vip}${holderOf(node.ha)}`])];
 }
 
-/** `, held here`; empty where it is not known. */
+/** Formats who holds the virtual IP as a suffix such as `, held here`. Returns an empty string if that is unknown. */
 export function holderOf({ holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): string {
   const machines = others.join(" and ");
   if (state === "contested")
@@ -244,13 +256,16 @@ export function holderOf({ holder, others = [], state }: NonNullable<NodeAnswer[
   return machines === "" ? ", not held here" : `, held by ${machines}`;
 }
 
-const timeOf = (atMs: number): string => new Date(atMs).toISOString().slice(11, 19);
+const formatTimeOfDay = (atMs: number): string => new Date(atMs).toISOString().slice(11, 19);
 
-/** What a document or a disk calls itself may hold anything: no control character reaches a terminal. */
+/**
+ * Replaces everything but printable ASCII with `?`. Names from documents and disks can contain anything, and no control
+ * character may reach a terminal.
+ */
 export const printable = (text: string): string =>
   [...text].map((char) => (char >= " " && char <= "~" ? char : "?")).join("");
 
-/** At spaces where there are some; what goes on is indented. */
+/** Wraps a line at spaces where possible and indents the continuation lines. */
 export function wrap(line: string, columns: number): string[] {
   const lines: string[] = [];
   let rest = line;

@@ -19,7 +19,7 @@ const addresses = JSON.stringify([
   },
 ]);
 
-const viewOf = (host: FakeHost, get: LocalGet) =>
+const collectView = (host: FakeHost, get: LocalGet) =>
   gatherView({
     host,
     paths: nodePaths(),
@@ -29,21 +29,21 @@ const viewOf = (host: FakeHost, get: LocalGet) =>
     version: "0.1.0",
   });
 
-test("a refusal that names an operation of its own has begun it; the one in the way is another's", () => {
+test("treats an error that names an operation as started, unless the reason is busy", () => {
   const error = "the document is applied, but helm failed";
   expect(isBegun({ error, reason: "chart-failed", operation: "op1" })).toBe(true);
   expect(isBegun({ error: "wait for it", reason: "busy", operation: "op1" })).toBe(false);
   expect([isBegun({ error: "refused", reason: "immutable" }), isBegun(null)]).toEqual([false, false]);
 });
 
-test("on a machine that is so busy that ip does not answer in time, its address is not said to be gone", async () => {
-  const answers = [addresses, { exitCode: null }, "[]"];
-  const read = addressFeed(fakeHost({ programs: { ip: () => answers.shift() ?? "" } }));
+test("keeps the last known addresses when ip times out", async () => {
+  const responses = [addresses, { exitCode: null }, "[]"];
+  const read = addressFeed(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
   const eth0 = [{ link: "eth0", address: "10.0.2.15/24" }];
   expect([await read(), await read(), await read()]).toEqual([eth0, eth0, []]);
 });
 
-test("while the API does not answer, the console shows what the files of /run say", async () => {
+test("shows the status files in /run while the API is unreachable", async () => {
   const host = fakeHost({
     files: {
       "/proc/sys/kernel/hostname": "debian\n",
@@ -58,7 +58,7 @@ test("while the API does not answer, the console shows what the files of /run sa
     programs: { ip: () => addresses },
   });
   const get = async () => ({ problem: "not answering yet" });
-  const view = await viewOf(host, get);
+  const view = await collectView(host, get);
   expect(renderLines(view)).toEqual([
     "Corium 0.1.0",
     "name: debian",
@@ -72,17 +72,17 @@ test("while the API does not answer, the console shows what the files of /run sa
   ]);
 });
 
-test("files that are half there or hold nonsense do not end the console", async () => {
+test("survives truncated or invalid status files", async () => {
   for (const junk of ["", "{", "null", "[]", '{"state":"dancing"}']) {
     const files = { "/run/corium/bootstrap.json": junk, "/run/corium/boot.json": junk };
     const host = fakeHost({ files, programs: { ip: () => junk } });
     const get = async () => ({ text: junk });
-    const view = await viewOf(host, get);
+    const view = await collectView(host, get);
     expect(renderLines(view)[0]).toBe("Corium 0.1.0");
   }
 });
 
-test("keys show what they name, an unknown one nothing, an answer of nonsense a sentence", async () => {
+test("shows the detail view for a key, nothing for an unknown key, and an error for an invalid response", async () => {
   const get = async (path: string) =>
     path === "/v1/config/status"
       ? { text: '{"state":"drifted","reasons":[{"code":"x","message":"k0s.yaml was edited"}]}' }
@@ -93,19 +93,19 @@ test("keys show what they name, an unknown one nothing, an answer of nonsense a 
   expect(await viewFor("d", async () => ({ problem: "not answering yet" }))).toEqual(["api: not answering yet"]);
 });
 
-test("events are fetched once each, and the last ones stay while the API is away", async () => {
-  const asked: string[] = [];
-  const answers = [
+test("fetches each event once and keeps the latest ones while the API is unreachable", async () => {
+  const requestedPaths: string[] = [];
+  const responses = [
     '{"seq":1,"atMs":0,"kind":"a","severity":"info","message":"one"}\n',
     '{"seq":2,"atMs":0,"kind":"a","severity":"info","message":"two"}\n',
   ];
   const feed = eventFeed(async (path) => {
-    asked.push(path);
-    const text = answers.shift();
+    requestedPaths.push(path);
+    const text = responses.shift();
     return text === undefined ? { problem: "not answering yet" } : { text };
   });
   await feed();
   await feed();
   expect((await feed()).map(({ message }) => message)).toEqual(["one", "two"]);
-  expect(asked).toEqual(["/v1/events", "/v1/events?since=1", "/v1/events?since=2"]);
+  expect(requestedPaths).toEqual(["/v1/events", "/v1/events?since=1", "/v1/events?since=2"]);
 });

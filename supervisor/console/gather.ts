@@ -1,4 +1,7 @@
-/** Collects what the screen shows: from the API over its socket, and from the files of /run while it does not answer. */
+/**
+ * Collects the data for the console screen from the API's Unix socket, and from the files in /run while the API is
+ * unreachable.
+ */
 import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -11,7 +14,10 @@ import { readOtherBoard } from "../node/board.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-/** GET on the root-only socket; the text of a 200, else what went wrong. */
+/**
+ * Sends a GET request over the root-only socket. Returns the body of a 200 response, or else a description of the
+ * failure.
+ */
 export type LocalGet = (path: string) => Promise<{ readonly text: string } | { readonly problem: string }>;
 
 export const socketGet =
@@ -19,24 +25,27 @@ export const socketGet =
   async (path) => {
     try {
       const headers = { "corium-client": "console" };
-      const answer = await fetch(`http://localhost${path}`, {
+      const response = await fetch(`http://localhost${path}`, {
         unix: socket,
         headers,
         signal: AbortSignal.timeout(20_000),
       });
-      const text = await answer.text();
-      return answer.ok ? { text } : { problem: `${path} answered with status ${answer.status}` };
+      const text = await response.text();
+      return response.ok ? { text } : { problem: `${path} answered with status ${response.status}` };
     } catch {
       return { problem: "not answering yet" };
     }
   };
 
-/** The same door as everybody's; what is asked here is in the audit as the console's. */
+/**
+ * Returns a function that sends requests to the regular API over the Unix socket. The audit log attributes them to the
+ * console.
+ */
 export const socketCall =
   (socket: string, sleep: (ms: number) => Promise<void>) =>
   async ({ method, path, body, ifMatch, isLong }: ApiRequest): Promise<Answer> => {
-    const ask = async (): Promise<Answer> => {
-      const answer = await fetch(`http://localhost${path}`, {
+    const send = async (): Promise<Answer> => {
+      const response = await fetch(`http://localhost${path}`, {
         unix: socket,
         method,
         headers: {
@@ -45,23 +54,30 @@ export const socketCall =
           ...(ifMatch === undefined ? {} : { "if-match": ifMatch }),
         },
         ...(method === "GET" ? {} : { body: JSON.stringify(body ?? {}) }),
-        signal: AbortSignal.timeout(isLong === true ? LONG_MS : 120_000),
+        signal: AbortSignal.timeout(isLong === true ? LONG_REQUEST_TIMEOUT_MS : 120_000),
       });
-      const json: unknown = await answer.json();
-      if (answer.ok) return { ok: true, json };
-      return { ok: false, lines: refusalLines(json, answer.status), ...(isBegun(json) ? { isBegun: true } : {}) };
+      const json: unknown = await response.json();
+      if (response.ok) return { ok: true, json };
+      return { ok: false, lines: refusalLines(json, response.status), ...(isBegun(json) ? { isBegun: true } : {}) };
     };
-    const asked = ask().catch((): Answer => ({ ok: false, lines: ["the API does not answer"], isBegun: true }));
-    if (isLong !== true) return asked;
-    const goesOn = sleep(GOES_ON_MS).then((): Answer => ({ ok: true, json: {} }));
-    return Promise.race([asked, goesOn]);
+    const pendingResponse = send().catch((): Answer => ({
+      ok: false,
+      lines: ["the API does not answer"],
+      isBegun: true,
+    }));
+    if (isLong !== true) return pendingResponse;
+    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): Answer => ({ ok: true, json: {} }));
+    return Promise.race([pendingResponse, assumedAccepted]);
   };
 
-/** Refusals come by then; what takes longer is being done. */
-const GOES_ON_MS = 10_000;
-const LONG_MS = 3_600_000;
+/** The API refuses a request within this time, so a request that takes longer is being executed. */
+const ASSUME_ACCEPTED_AFTER_MS = 10_000;
+const LONG_REQUEST_TIMEOUT_MS = 3_600_000;
 
-/** A refusal names no operation but the one in its way. */
+/**
+ * Returns true if an error response shows that the request had already started an operation. A plain refusal names no
+ * operation, except that `busy` names the one that blocks it.
+ */
 export function isBegun(json: unknown): boolean {
   const { operation, reason } = (typeof json === "object" && json !== null ? json : {}) as Partial<ErrorBody>;
   return operation !== undefined && reason !== "busy";
@@ -78,26 +94,31 @@ export function refusalLines(json: unknown, status: number): readonly string[] {
   ];
 }
 
-/** The last few, fetched once each: a node that runs for years has many. */
-export function eventFeed(get: LocalGet, kept = 8): () => Promise<readonly EventRecord[]> {
+/**
+ * Returns a reader for the latest events. It fetches each event only once, because a node that runs for years has many.
+ */
+export function eventFeed(get: LocalGet, maxEvents = 8): () => Promise<readonly EventRecord[]> {
   let events: readonly EventRecord[] = [];
   return async () => {
     const seq = events.at(-1)?.seq;
-    const answer = await get(seq === undefined ? "/v1/events" : `/v1/events?since=${seq}`);
-    if ("text" in answer) events = [...events, ...parseEvents(answer.text)].slice(-kept);
+    const response = await get(seq === undefined ? "/v1/events" : `/v1/events?since=${seq}`);
+    if ("text" in response) events = [...events, ...parseEvents(response.text)].slice(-maxEvents);
     return events;
   };
 }
 
 export type Addresses = ConsoleView["addresses"];
 
-/** The addresses of the node's own cards. While `ip` does not answer, its last answer stays, in place of "none". */
+/**
+ * Returns a reader for the addresses of the node's own network interfaces. If `ip` fails, the reader returns the
+ * previous result instead of an empty list.
+ */
 export function addressFeed(host: Host): () => Promise<Addresses> {
   let known: Addresses = [];
   return async () => {
-    const ran = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });
-    const links = parseLinks(ran.stdout);
-    if (ran.exitCode !== 0 || !links.ok) return known;
+    const result = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });
+    const links = parseLinks(result.stdout);
+    if (result.exitCode !== 0 || !links.ok) return known;
     known = links.value.flatMap((link) =>
       link.isLoopback || link.kind === "veth" || link.kind === "bridge"
         ? []
@@ -124,7 +145,7 @@ export async function gatherView({
   events: readEvents,
   version,
 }: Sources): Promise<ConsoleView> {
-  const [answer, events, addresses, enrolment, bootstrap, boot, hostname, otherBoard] = await Promise.all([
+  const [response, events, addresses, enrolment, bootstrap, boot, hostname, otherBoard] = await Promise.all([
     get("/v1/node"),
     readEvents(),
     readAddresses(),
@@ -135,8 +156,8 @@ export async function gatherView({
     readOtherBoard(host, paths),
   ]);
   const node =
-    "text" in answer
-      ? parseOr<NodeAnswer>(answer.text, "phase", "os", "health", "management", "storage", "overlay")
+    "text" in response
+      ? parseObjectWithKeys<NodeAnswer>(response.text, "phase", "os", "health", "management", "storage", "overlay")
       : undefined;
   const status = bootstrap.ok ? parseBootstrapStatus(bootstrap.value) : undefined;
   return {
@@ -144,7 +165,7 @@ export async function gatherView({
     hostname: hostname.ok ? hostname.value.trim() : "",
     addresses,
     ...(node === undefined ? {} : { node }),
-    ...("problem" in answer ? { apiProblem: answer.problem } : {}),
+    ...("problem" in response ? { apiProblem: response.problem } : {}),
     ...(enrolment === undefined ? {} : { enrolment }),
     ...(status === undefined ? {} : { bootstrap: status }),
     ...(boot === undefined ? {} : { boot }),
@@ -155,11 +176,11 @@ export async function gatherView({
 
 async function readJson<T>(host: Host, path: string, ...keys: readonly string[]): Promise<T | undefined> {
   const text = await host.files.readText(path, { maxBytes: 65_536 });
-  return text.ok ? parseOr<T>(text.value, ...keys) : undefined;
+  return text.ok ? parseObjectWithKeys<T>(text.value, ...keys) : undefined;
 }
 
-/** Written by this very program; but it may be half there, and no console may die of that. */
-function parseOr<T>(text: string, ...keys: readonly string[]): T | undefined {
+/** Corium wrote this JSON itself, but it may be incomplete, and that must not crash the console. */
+function parseObjectWithKeys<T>(text: string, ...keys: readonly string[]): T | undefined {
   const value = parseJson(text);
   const isRecord = typeof value === "object" && value !== null && keys.every((key) => key in value);
   return isRecord ? (value as T) : undefined;
@@ -168,4 +189,4 @@ function parseOr<T>(text: string, ...keys: readonly string[]): T | undefined {
 const parseEvents = (ndjson: string): readonly EventRecord[] =>
   ndjson
     .split("\n")
-    .flatMap((line) => (line === "" ? [] : (parseOr<EventRecord>(line, "seq", "atMs", "message") ?? [])));
+    .flatMap((line) => (line === "" ? [] : (parseObjectWithKeys<EventRecord>(line, "seq", "atMs", "message") ?? [])));

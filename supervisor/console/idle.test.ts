@@ -16,16 +16,16 @@ async function wakeSecond(fromSecond: number, { changesAt = Infinity, typesAt = 
   return second();
 }
 
-test("consoles of an unchanged node wake together, once a minute", async () => {
+test("wakes all consoles of an unchanged node together, once a minute", async () => {
   expect([await wakeSecond(60), await wakeSecond(61), await wakeSecond(113)]).toEqual([120, 120, 120]);
 });
 
-test("a change shows within 15 seconds, and a typed line at once", async () => {
+test("wakes within 15 seconds of a change, and immediately on input", async () => {
   expect(await wakeSecond(61, { changesAt: 76 })).toBe(90);
   expect(await wakeSecond(61, { typesAt: 80 })).toBe(80);
 });
 
-test("a write to the database's log changes the stamp", async () => {
+test("changes the stamp when the database's write-ahead log is written", async () => {
   const [host, paths] = [fakeHost(), nodePaths()];
   host.put(`${paths.database}-wal`, "one");
   const before = await readDatabaseStamp(host, paths);

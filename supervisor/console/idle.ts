@@ -1,4 +1,7 @@
-/** Decides when a console asks for the node's status again. Each status starts programs, and costs more than all watches. */
+/**
+ * Decides when a console requests the node's status again. Each status request runs programs and costs more than all
+ * watches together.
+ */
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";

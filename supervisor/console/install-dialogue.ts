@@ -1,4 +1,7 @@
-/** `i` on a live system: which disk, a second one if the release mirrors, what will be lost, and the typed word. Pure. */
+/**
+ * Pure state machine for the console key `i` on a live system. The operator picks a disk and, if the release supports
+ * it, a mirror disk, sees what will be lost, and types a confirmation phrase.
+ */
 import type { InstallBody, InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { COLUMNS, printable, wrap } from "./frame.ts";
@@ -15,8 +18,8 @@ export type InstallState =
 
 export type InstallTurn = Turn<InstallState, ApiRequest>;
 
-/** Disks on a page, of up to three lines each; with head and foot that is a screen. */
-const PER_PAGE = 6;
+/** Each disk takes up to three lines, so this many fill one screen together with the header and the prompt. */
+const DISKS_PER_PAGE = 6;
 
 export const beginInstall = (): InstallTurn => ({
   state: { at: "looking" },
@@ -25,7 +28,7 @@ export const beginInstall = (): InstallTurn => ({
 });
 
 export function stepInstall(state: InstallState, input: Input): InstallTurn {
-  if (input.kind === "answer") return answered(state, input);
+  if (input.kind === "answer") return handleResponse(state, input);
   if (isCancel(input)) return over(NOTHING_CHANGED);
   switch (state.at) {
     case "looking":
@@ -33,53 +36,54 @@ export function stepInstall(state: InstallState, input: Input): InstallTurn {
       return { state, lines: [] };
     case "disk":
     case "mirror":
-      return choose(state, input);
+      return handleDiskChoice(state, input);
     case "confirm": {
       const words = wordsFor(state);
       if (!isTyped(input, words)) return over(`that is not ${words}`, NOTHING_CHANGED);
       return {
         state: { at: "sent" },
         lines: ["asking the node"],
-        request: { method: "POST", path: "/v1/install", body: bodyFor(state) },
+        request: { method: "POST", path: "/v1/install", body: buildInstallBody(state) },
       };
     }
   }
 }
 
-function answered(state: InstallState, input: Input & { readonly kind: "answer" }): InstallTurn {
+function handleResponse(state: InstallState, input: Input & { readonly kind: "answer" }): InstallTurn {
   const { answer } = input;
   if (!answer.ok) return over(...answer.lines, NOTHING_CHANGED);
   if (state.at === "sent") return over("the installation begins; its steps are shown here");
   if (state.at !== "looking") return { state, lines: [] };
   const offers = answer.json as InstallOffersAnswer;
   if (offers.disks.length === 0) return over("no disk was found at all", NOTHING_CHANGED);
-  return list({ at: "disk", offers, page: 0 });
+  return listDisks({ at: "disk", offers, page: 0 });
 }
 
-type Choice = InstallState & { readonly at: "disk" | "mirror" };
+type DiskChoiceState = InstallState & { readonly at: "disk" | "mirror" };
 
-function choose(state: Choice, input: Input): InstallTurn {
+function handleDiskChoice(state: DiskChoiceState, input: Input): InstallTurn {
   const { disks } = state.offers;
   const text = input.kind === "text" ? input.text.toLowerCase() : "";
-  if (text === "m" && disks.length > PER_PAGE) {
-    return list({ ...state, page: (state.page + 1) * PER_PAGE < disks.length ? state.page + 1 : 0 });
+  if (text === "m" && disks.length > DISKS_PER_PAGE) {
+    return listDisks({ ...state, page: (state.page + 1) * DISKS_PER_PAGE < disks.length ? state.page + 1 : 0 });
   }
-  if (text === "-" && state.at === "mirror") return confirm({ at: "confirm", disk: state.disk });
+  if (text === "-" && state.at === "mirror") return promptForConfirmation({ at: "confirm", disk: state.disk });
   const offer = /^[1-9]\d{0,3}$/.test(text) ? disks[Number(text) - 1] : undefined;
-  if (offer === undefined) return list(state, "that is no number of this list");
-  if (!offer.isAccepted || offer.ref === undefined) return list(state, `disk ${text} is not accepted: ${offer.reason}`);
+  if (offer === undefined) return listDisks(state, "that is no number of this list");
+  if (!offer.isAccepted || offer.ref === undefined)
+    return listDisks(state, `disk ${text} is not accepted: ${offer.reason}`);
   if (state.at === "disk") {
-    if (state.offers.canMirror) return list({ at: "mirror", offers: state.offers, page: 0, disk: offer });
-    return confirm({ at: "confirm", disk: offer });
+    if (state.offers.canMirror) return listDisks({ at: "mirror", offers: state.offers, page: 0, disk: offer });
+    return promptForConfirmation({ at: "confirm", disk: offer });
   }
-  if (offer.path === state.disk.path) return list(state, "that is the disk itself; name another one, or -");
-  return confirm({ at: "confirm", disk: state.disk, mirror: offer });
+  if (offer.path === state.disk.path) return listDisks(state, "that is the disk itself; name another one, or -");
+  return promptForConfirmation({ at: "confirm", disk: state.disk, mirror: offer });
 }
 
-function list(state: Choice, complaint?: string): InstallTurn {
+function listDisks(state: DiskChoiceState, errorLine?: string): InstallTurn {
   const { disks } = state.offers;
-  const from = state.page * PER_PAGE;
-  const page = disks.slice(from, from + PER_PAGE);
+  const from = state.page * DISKS_PER_PAGE;
+  const page = disks.slice(from, from + DISKS_PER_PAGE);
   const head = state.at === "disk" ? "install Corium; disks of this machine:" : "mirror it on a second disk:";
   const foot = state.at === "disk" ? "number of the disk to install on" : "number of the second disk, - for none";
   return {
@@ -88,14 +92,14 @@ function list(state: Choice, complaint?: string): InstallTurn {
       ...shown([head]),
       ...page.flatMap((disk, at) => offerLines(disk, from + at + 1)),
       ...shown([
-        ...(complaint === undefined ? [] : [complaint]),
-        `${foot}${disks.length > PER_PAGE ? `, m for more of the ${disks.length}` : ""}, q to go back:`,
+        ...(errorLine === undefined ? [] : [errorLine]),
+        `${foot}${disks.length > DISKS_PER_PAGE ? `, m for more of the ${disks.length}` : ""}, q to go back:`,
       ]),
     ],
   };
 }
 
-/** Exact bytes: two disks of `4 TB` need not be of one size. */
+/** Describes a disk on one line. The size is given in bytes, because two disks sold as `4 TB` can differ in size. */
 export const nameOf = ({ path, sizeBytes, model, serial, wwn }: InstallOffer): string =>
   [
     `${path}  ${sizeBytes} bytes (${formatSize(sizeBytes)})`,
@@ -104,11 +108,14 @@ export const nameOf = ({ path, sizeBytes, model, serial, wwn }: InstallOffer): s
   ].join("  ");
 
 function offerLines(offer: InstallOffer, number: number): readonly string[] {
-  const says = offer.isAccepted ? acceptedAs(offer) : `not accepted: ${offer.reason}`;
-  return [...cut(`${String(number).padStart(2)}  ${nameOf(offer)}`, 1), ...cut(says, 2, "    ")];
+  const description = offer.isAccepted ? describeDiskContents(offer) : `not accepted: ${offer.reason}`;
+  return [
+    ...wrapAndTruncate(`${String(number).padStart(2)}  ${nameOf(offer)}`, 1),
+    ...wrapAndTruncate(description, 2, "    "),
+  ];
 }
 
-function acceptedAs({ consent, content }: InstallOffer): string {
+function describeDiskContents({ consent, content }: InstallOffer): string {
   switch (consent) {
     case "none":
       return content === "" ? "blank" : `begun before, is gone on with: ${content}`;
@@ -119,12 +126,14 @@ function acceptedAs({ consent, content }: InstallOffer): string {
   }
 }
 
-function cut(text: string, most: number, indent = ""): readonly string[] {
+function wrapAndTruncate(text: string, maxLines: number, indent = ""): readonly string[] {
   const lines = wrap(printable(text), COLUMNS - indent.length).map((line) => `${indent}${line}`);
-  return lines.length <= most ? lines : [...lines.slice(0, most - 1), `${(lines[most - 1] ?? "").slice(0, 77)}...`];
+  return lines.length <= maxLines
+    ? lines
+    : [...lines.slice(0, maxLines - 1), `${(lines[maxLines - 1] ?? "").slice(0, 77)}...`];
 }
 
-function confirm(state: InstallState & { readonly at: "confirm" }): InstallTurn {
+function promptForConfirmation(state: InstallState & { readonly at: "confirm" }): InstallTurn {
   const disks = [state.disk, ...(state.mirror === undefined ? [] : [state.mirror])];
   const lost = disks.filter(({ consent }) => consent !== "none");
   return {
@@ -133,7 +142,7 @@ function confirm(state: InstallState & { readonly at: "confirm" }): InstallTurn 
       `install Corium on ${disks.length === 1 ? "this disk" : "these two disks, which mirror each other"}:`,
       ...disks.map((disk) => `  ${nameOf(disk)}`),
       ...(lost.length === 0 ? ["nothing is on it that could be lost"] : ["all of this will be lost:"]),
-      ...lost.map((disk) => `  ${disk.path}: ${acceptedAs(disk)}`),
+      ...lost.map((disk) => `  ${disk.path}: ${describeDiskContents(disk)}`),
       "then the machine restarts from it",
       ask(wordsFor(state)),
       "(or q to go back)",
@@ -141,7 +150,10 @@ function confirm(state: InstallState & { readonly at: "confirm" }): InstallTurn 
   };
 }
 
-/** What will be lost is said by the very word of the document; which disk, by what is printed on it. */
+/**
+ * Returns the phrase that confirms an installation: the document's own word for the data loss (`wipe` or `wipe-own`),
+ * then the serial or WWN printed on each disk.
+ */
 export function wordsFor({ disk, mirror }: { readonly disk: InstallOffer; readonly mirror?: InstallOffer }): string {
   const disks = [disk, ...(mirror === undefined ? [] : [mirror])];
   const names = disks.map(({ serial, wwn, path }) => serial ?? wwn ?? path.replace(/^\/dev\//, ""));
@@ -153,11 +165,11 @@ export function wordsFor({ disk, mirror }: { readonly disk: InstallOffer; readon
   return [...verb, ...names].join(" ").replace(/\s+/g, " ");
 }
 
-function bodyFor({ disk, mirror }: InstallState & { readonly at: "confirm" }): InstallBody {
+function buildInstallBody({ disk, mirror }: InstallState & { readonly at: "confirm" }): InstallBody {
   const consents = [disk.consent, mirror?.consent];
   const isWipe = consents.some((consent) => consent === "wipe" || consent === "wipe-own");
   return {
-    // Chosen only when it has one.
+    // Only a disk with a `ref` can be chosen, so the fallback is never used.
     disk: disk.ref ?? disk.path,
     ...(mirror === undefined ? {} : { mirror: mirror.ref ?? mirror.path }),
     ...(isWipe ? { wipe: true } : {}),

@@ -1,4 +1,4 @@
-/** Everything the screen shows, gathered by the main and drawn by the frame. */
+/** The data that the console screen shows. gather.ts collects it and frame.ts renders it. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { EventRecord } from "../../state/model.ts";
@@ -8,20 +8,23 @@ import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 export interface ConsoleView {
   readonly version: string;
   readonly hostname: string;
-  /** With prefix, loopback and link-local ones left out. */
+  /** The node's addresses with their prefix length, excluding loopback and link-local addresses. */
   readonly addresses: readonly { readonly link: string; readonly address: string }[];
-  /** Absent while the API does not answer; then `apiProblem` says so. */
+  /** The node's status. It is undefined while the API is unreachable, and `apiProblem` then gives the reason. */
   readonly node?: NodeAnswer;
   readonly apiProblem?: string;
   readonly enrolment?: Enrolment;
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
   readonly otherBoard?: OtherBoard;
-  /** Oldest first. */
+  /** Recent events, oldest first. */
   readonly events: readonly EventRecord[];
 }
 
-/** What claims the node during this boot; gone once the node is claimed. */
+/**
+ * The claim code and certificate fingerprint needed to claim the node during this boot. They are removed once the node
+ * is claimed.
+ */
 export interface Enrolment {
   readonly code?: string;
   readonly fingerprint?: string;

@@ -25,9 +25,9 @@ const plan: ApplyAnswer = {
   warnings: [],
   etag: '"7-ab"',
 };
-const answer = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
+const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
 
-function script(inputs: readonly (string | Input)[]) {
+function playDialogue(inputs: readonly (string | Input)[]) {
   const requests: ApiRequest[] = [];
   let turn: PreviousTurn = beginPrevious("n1");
   for (const each of inputs) {
@@ -38,9 +38,9 @@ function script(inputs: readonly (string | Input)[]) {
   return { turn, applied: requests.filter(({ path }) => path === "/v1/config") };
 }
 
-describe("the previous document", () => {
-  test("is planned and shown before the name is asked for", () => {
-    expect(script([answer(previous), answer(plan)]).turn.lines).toEqual([
+describe("reapplying the previous document", () => {
+  test("shows the plan before prompting for the node's name", () => {
+    expect(playDialogue([responseInput(previous), responseInput(plan)]).turn.lines).toEqual([
       "the document of 2026-01-02T03:04:05.000Z, given by operator ann",
       "  - addons[metallb] (safe)",
       "  ~ upgrades (host)",
@@ -52,48 +52,53 @@ describe("the previous document", () => {
     ]);
   });
 
-  test("goes through the gate like any, only while nobody applied in between", () => {
-    expect(script([answer(previous), answer(plan), "n1"]).applied).toEqual([
+  test("sends a regular apply with the plan's ETag, and only after the name is typed", () => {
+    expect(playDialogue([responseInput(previous), responseInput(plan), "n1"]).applied).toEqual([
       { method: "POST", path: "/v1/config", body: { document: previous.document }, isLong: true, ifMatch: '"7-ab"' },
     ]);
     for (const typed of ["N1", "q", "\u001b", "", { kind: "timeout" } as const]) {
-      expect([typed, script([answer(previous), answer(plan), typed]).applied]).toEqual([typed, []]);
+      expect([typed, playDialogue([responseInput(previous), responseInput(plan), typed]).applied]).toEqual([typed, []]);
     }
   });
 
-  test("a refusal of the gate, no such document, one that changes nothing: told, and over", () => {
+  test("ends with a message when the API refuses or the document changes nothing", () => {
     const refusal: Input = { kind: "answer", answer: { ok: false, lines: ["refused: immutable"] } };
-    for (const before of [[], [answer(previous)], [answer(previous), answer(plan), "n1"]]) {
-      const { turn } = script([...before, refusal]);
+    for (const before of [[], [responseInput(previous)], [responseInput(previous), responseInput(plan), "n1"]]) {
+      const { turn } = playDialogue([...before, refusal]);
       expect([turn.state, turn.lines]).toEqual([undefined, ["refused: immutable", "nothing was changed"]]);
     }
-    const same = script([answer(previous), answer({ ...plan, status: "unchanged" })]).turn;
+    const same = playDialogue([responseInput(previous), responseInput({ ...plan, status: "unchanged" })]).turn;
     expect([same.state, same.lines[1]]).toEqual([undefined, "it says what this node runs already"]);
   });
 
-  test("an apply whose answer was lost, or whose chart failed, was said to have changed nothing", () => {
+  test("does not claim that nothing changed when a failed apply may have started", () => {
     const lost: Input = { kind: "answer", answer: { ok: false, lines: ["the API does not answer"], isBegun: true } };
-    const sent = script([answer(previous), answer(plan), "n1", lost]).turn;
+    const sent = playDialogue([responseInput(previous), responseInput(plan), "n1", lost]).turn;
     expect([sent.state, sent.lines]).toEqual([
       undefined,
       ["the API does not answer", "what came of it: c shows whether the node is what its document says"],
     ]);
-    // Before it was sent nothing can have been changed.
-    expect(script([answer(previous), lost]).turn.lines.at(-1)).toBe("nothing was changed");
+    // Nothing can have changed before the apply is sent.
+    expect(playDialogue([responseInput(previous), lost]).turn.lines.at(-1)).toBe("nothing was changed");
   });
 
-  test("a long plan still fits a screen, and says that there is more", () => {
+  test("truncates a long plan to one screen and counts the omitted lines", () => {
     const fields = Array.from({ length: 40 }, (_, at) => ({ path: `addons[a${at}]`, class: "safe" as const, new: 1 }));
-    const { lines } = script([answer(previous), answer({ ...plan, fields })]).turn;
+    const { lines } = playDialogue([responseInput(previous), responseInput({ ...plan, fields })]).turn;
     expect(lines.length).toBeLessThan(23);
     expect(lines.slice(-3)).toEqual(["  and 26 lines more", "type: n1", "(or q to go back)"]);
   });
 
-  test("an apply that takes its time is not waited for", () => {
-    expect(script([answer(previous), answer(plan), "n1", answer({})]).turn.lines).toEqual([
+  test("does not wait for a slow apply to finish", () => {
+    expect(playDialogue([responseInput(previous), responseInput(plan), "n1", responseInput({})]).turn.lines).toEqual([
       "it goes on; its steps are shown here",
     ]);
-    const done = script([answer(previous), answer(plan), "n1", answer({ ...plan, status: "reconciled" })]).turn;
+    const done = playDialogue([
+      responseInput(previous),
+      responseInput(plan),
+      "n1",
+      responseInput({ ...plan, status: "reconciled" }),
+    ]).turn;
     expect(done.lines).toEqual(["done: reconciled"]);
   });
 });

@@ -1,4 +1,7 @@
-/** `r` on a node in service: the document before this one, its plan shown first, through the same gate as any. Pure. */
+/**
+ * Pure state machine for the console key `r` on a node in service. It shows the plan for the previous document, then
+ * applies it with the same checks as any other document.
+ */
 import type { ApplyAnswer, PreviousAnswer } from "../../api/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
@@ -13,10 +16,10 @@ export type PreviousState = { readonly name: string } & (
 
 export type PreviousTurn = Turn<PreviousState, ApiRequest>;
 
-const BEGUN = "what came of it: c shows whether the node is what its document says";
+const OUTCOME_UNKNOWN_MESSAGE = "what came of it: c shows whether the node is what its document says";
 
-/** With head and foot a screen. */
-const MOST_LINES = 16;
+/** This many plan lines fill one screen together with the header and the prompt. */
+const MAX_PLAN_LINES = 16;
 
 export const beginPrevious = (name: string): PreviousTurn => ({
   state: { at: "looking", name },
@@ -25,7 +28,7 @@ export const beginPrevious = (name: string): PreviousTurn => ({
 });
 
 export function stepPrevious(state: PreviousState, input: Input): PreviousTurn {
-  if (input.kind === "answer") return answered(state, input);
+  if (input.kind === "answer") return handleResponse(state, input);
   if (isCancel(input)) return over(NOTHING_CHANGED);
   if (state.at !== "confirm") return { state, lines: [] };
   const { name, previous, etag } = state;
@@ -38,15 +41,18 @@ export function stepPrevious(state: PreviousState, input: Input): PreviousTurn {
       path: "/v1/config",
       body: { document: previous.document },
       isLong: true,
-      // Nobody may have applied since the plan was shown.
+      // The ETag makes the apply fail if someone else has applied a document since the plan was shown.
       ...(etag === undefined ? {} : { ifMatch: etag }),
     },
   };
 }
 
-function answered(state: PreviousState, { answer }: Input & { readonly kind: "answer" }): PreviousTurn {
+function handleResponse(state: PreviousState, { answer }: Input & { readonly kind: "answer" }): PreviousTurn {
   if (!answer.ok)
-    return over(...answer.lines, state.at === "sent" && answer.isBegun === true ? BEGUN : NOTHING_CHANGED);
+    return over(
+      ...answer.lines,
+      state.at === "sent" && answer.isBegun === true ? OUTCOME_UNKNOWN_MESSAGE : NOTHING_CHANGED,
+    );
   const { name } = state;
   switch (state.at) {
     case "looking": {
@@ -58,7 +64,7 @@ function answered(state: PreviousState, { answer }: Input & { readonly kind: "an
       };
     }
     case "planning":
-      return confirm(name, state.previous, answer.json as ApplyAnswer);
+      return promptForConfirmation(name, state.previous, answer.json as ApplyAnswer);
     case "confirm":
       return { state, lines: [] };
     case "sent": {
@@ -68,7 +74,7 @@ function answered(state: PreviousState, { answer }: Input & { readonly kind: "an
   }
 }
 
-function confirm(name: string, previous: PreviousAnswer, plan: ApplyAnswer): PreviousTurn {
+function promptForConfirmation(name: string, previous: PreviousAnswer, plan: ApplyAnswer): PreviousTurn {
   const head = `the document of ${previous.at}, given by ${previous.by}`;
   if (plan.status === "unchanged") return over(head, "it says what this node runs already", NOTHING_CHANGED);
   const changes = shown([
@@ -82,13 +88,13 @@ function confirm(name: string, previous: PreviousAnswer, plan: ApplyAnswer): Pre
     plan.restarted.length === 0 ? "  restarts nothing" : `  restarts ${plan.restarted.join(", ")}`,
     ...plan.consequences.map((line) => `  ${line}`),
   ]);
-  const rest = changes.length - MOST_LINES;
+  const omittedLines = changes.length - MAX_PLAN_LINES;
   const { etag } = plan;
   return {
     state: { at: "confirm", name, previous, ...(etag === undefined ? {} : { etag }) },
     lines: [
       ...shown([head]),
-      ...(rest > 0 ? [...changes.slice(0, MOST_LINES), `  and ${rest} lines more`] : changes),
+      ...(omittedLines > 0 ? [...changes.slice(0, MAX_PLAN_LINES), `  and ${omittedLines} lines more`] : changes),
       ...shown([ask(name), "(or q to go back)"]),
     ],
   };

@@ -1,4 +1,7 @@
-/** `w` of the medium's rescue menu: which node is renewed, from what to what, and whether that is meant. Pure. */
+/**
+ * Pure state machine for the key `w` in the rescue menu of the boot media. The operator picks an installed node to
+ * renew (replace its system and keep its data), sees the old and new release, and confirms.
+ */
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Offer, Renewed } from "../first-boot/renew-system.ts";
 import type { Input, Turn } from "./dialogue.ts";
@@ -7,13 +10,13 @@ import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue
 export type RenewRequest =
   { readonly do: "list" } | { readonly do: "renew"; readonly installation: string; readonly agreed: readonly string[] };
 
-type RenewState =
+type RenewDialogueState =
   | { readonly at: "looking" }
   | { readonly at: "choosing"; readonly offers: readonly Offer[] }
   | { readonly at: "confirm"; readonly words: string; readonly request: RenewRequest }
   | { readonly at: "sent" };
 
-export type RenewTurn = Turn<RenewState, RenewRequest>;
+export type RenewTurn = Turn<RenewDialogueState, RenewRequest>;
 
 export const beginRenew = (): RenewTurn => ({
   state: { at: "looking" },
@@ -21,11 +24,13 @@ export const beginRenew = (): RenewTurn => ({
   request: { do: "list" },
 });
 
-export function stepRenew(state: RenewState, input: Input): RenewTurn {
+export function stepRenew(state: RenewDialogueState, input: Input): RenewTurn {
   if (input.kind === "answer") {
     const { answer } = input;
     if (!answer.ok) return over(...answer.lines);
-    return state.at === "looking" ? choose(answer.json as readonly Offer[]) : ended(answer.json as Renewed);
+    return state.at === "looking"
+      ? promptForInstallation(answer.json as readonly Offer[])
+      : reportOutcome(answer.json as Renewed);
   }
   if (isCancel(input)) return over(NOTHING_CHANGED);
   switch (state.at) {
@@ -34,7 +39,7 @@ export function stepRenew(state: RenewState, input: Input): RenewTurn {
       return { state, lines: [] };
     case "choosing": {
       const offer = state.offers.find((_, at) => isTyped(input, String(at + 1)));
-      return offer === undefined ? choose(state.offers) : confirm(offer);
+      return offer === undefined ? promptForInstallation(state.offers) : promptForConfirmation(offer);
     }
     case "confirm":
       if (!isTyped(input, state.words)) return over(`that is not ${state.words}`, NOTHING_CHANGED);
@@ -42,10 +47,10 @@ export function stepRenew(state: RenewState, input: Input): RenewTurn {
   }
 }
 
-function choose(offers: readonly Offer[]): RenewTurn {
+function promptForInstallation(offers: readonly Offer[]): RenewTurn {
   const [first, ...more] = offers;
   if (first === undefined) return over("no installed Corium is found", NOTHING_CHANGED);
-  if (more.length === 0) return confirm(first);
+  if (more.length === 0) return promptForConfirmation(first);
   return {
     state: { at: "choosing", offers },
     lines: shown([
@@ -56,7 +61,7 @@ function choose(offers: readonly Offer[]): RenewTurn {
   };
 }
 
-function confirm({ disks, plan }: Offer): RenewTurn {
+function promptForConfirmation({ disks, plan }: Offer): RenewTurn {
   if (!plan.ok) return over(`${disks} can't be renewed:`, ...formatError(plan.error).split("\n"), NOTHING_CHANGED);
   const { installation, node, summary } = plan.value;
   const words = `renew ${node}`;
@@ -66,7 +71,7 @@ function confirm({ disks, plan }: Offer): RenewTurn {
   };
 }
 
-const ended = ({ node, isChanged }: Renewed): RenewTurn =>
+const reportOutcome = ({ node, isChanged }: Renewed): RenewTurn =>
   isChanged
     ? over(`${node} is renewed: take the medium out, and restart the machine`)
     : over(`${node} has this release already`, NOTHING_CHANGED);

@@ -1,9 +1,12 @@
-/** What the console asks the node's own API for, through the socket. */
+/** A request that the console sends to the node's own API over the Unix socket. */
 export interface ApiRequest {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly body?: unknown;
   readonly ifMatch?: string;
-  /** Not waited for to its end: its steps are on the screen. */
+  /**
+   * Set for a long-running request. The console does not wait for it to finish, because the status screen shows its
+   * steps.
+   */
   readonly isLong?: true;
 }

@@ -6,7 +6,7 @@ import type { RescueRequest, RescueTurn } from "./rescue-dialogue.ts";
 import { beginRescue, stepRescue } from "./rescue-dialogue.ts";
 import { readTyped } from "./typed.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const disk = "/dev/vda (no model, serial S1, 6 GiB)";
@@ -18,7 +18,7 @@ const system = (name: string, more: Partial<InstalledSystem> = {}): InstalledSys
 });
 const state: FilesystemSeen = { device: "/dev/vda7", what: "state", disk, isMounted: true };
 const data: FilesystemSeen = { device: "/dev/vda8", what: "data", disk, isMounted: false };
-const sight = (more: Partial<RescueSight> = {}): RescueSight => ({
+const inspection = (more: Partial<RescueSight> = {}): RescueSight => ({
   isLive: false,
   hostname: "n1",
   systems: [system("n1")],
@@ -27,11 +27,11 @@ const sight = (more: Partial<RescueSight> = {}): RescueSight => ({
   problems: [],
   ...more,
 });
-const answer = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
+const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
 
-function script(inputs: readonly (string | Input)[], seen = sight()) {
+function playDialogue(inputs: readonly (string | Input)[], machine = inspection()) {
   const requests: RescueRequest[] = [];
-  let turn: RescueTurn = stepRescue({ at: "looking", before: [] }, answer(seen));
+  let turn: RescueTurn = stepRescue({ at: "looking", before: [] }, responseInput(machine));
   for (const each of inputs) {
     if (turn.state === undefined) throw new Error("the menu never ends by itself");
     turn = stepRescue(turn.state, typeof each === "string" ? readTyped(each) : each);
@@ -40,16 +40,16 @@ function script(inputs: readonly (string | Input)[], seen = sight()) {
   return { turn, requests, changes: requests.filter(({ do: what }) => what !== "look" && what !== "volumes") };
 }
 
-test.each(["s", "r", "o"])("left by %s, the menu probed every disk again until systemd killed it", (key) => {
-  const left = [key, "n1", answer(undefined)];
-  expect(script(left).turn.lines).toEqual(["asked for"]);
-  expect(script([...left, "", "q"]).requests.map((request) => request.do)).toEqual(["leave"]);
-  expect(script([...left, { kind: "timeout" }]).turn.request).toEqual({ do: "look" });
+test.each(["s", "r", "o"])("does not probe the disks again after leaving with %s, unless the exit times out", (key) => {
+  const left = [key, "n1", responseInput(undefined)];
+  expect(playDialogue(left).turn.lines).toEqual(["asked for"]);
+  expect(playDialogue([...left, "", "q"]).requests.map((request) => request.do)).toEqual(["leave"]);
+  expect(playDialogue([...left, { kind: "timeout" }]).turn.request).toEqual({ do: "look" });
 });
 
 describe("the rescue menu", () => {
-  test("says what is there and what can be done, on one screen, with no shell among it", () => {
-    const { lines } = script([], sight({ problems: ["e2fsck could not repair the data partition"] })).turn;
+  test("shows the installed system and the available actions on one screen, and offers no shell", () => {
+    const { lines } = playDialogue([], inspection({ problems: ["e2fsck could not repair the data partition"] })).turn;
     expect(lines).toEqual([
       "Corium rescue menu",
       `system: n1 on ${disk}`,
@@ -67,7 +67,7 @@ describe("the rescue menu", () => {
     ]);
   });
 
-  test("whatever changes something is done after the name was typed, and only then", () => {
+  test("makes a change only after the name is typed", () => {
     for (const [keys, words, request] of [
       [["k"], "n1", { do: "re-key", device: "/dev/vda7" }],
       [["x", "1"], "n1", { do: "reset", device: "/dev/vda7", isWipingDisks: false }],
@@ -78,74 +78,88 @@ describe("the rescue menu", () => {
       [["r"], "n1", { do: "leave", way: "reboot" }],
       [["o"], "n1", { do: "leave", way: "poweroff" }],
     ] as const) {
-      expect(script(keys).turn.lines).toContain(`type: ${words}`);
-      expect(script(keys).changes).toEqual([]);
-      expect(script([...keys, words]).changes).toEqual([request]);
+      expect(playDialogue(keys).turn.lines).toContain(`type: ${words}`);
+      expect(playDialogue(keys).changes).toEqual([]);
+      expect(playDialogue([...keys, words]).changes).toEqual([request]);
       for (const wrong of ["", "q", "\u001b", words.toUpperCase(), "yes", { kind: "timeout" } as const]) {
-        expect([keys, wrong, script([...keys, wrong]).changes]).toEqual([keys, wrong, []]);
+        expect([keys, wrong, playDialogue([...keys, wrong]).changes]).toEqual([keys, wrong, []]);
       }
     }
   });
 
-  test("what came of it stands above the menu, also when it failed", () => {
-    const done = script(["k", "n1", answer("SHA256:x"), answer(sight())]).turn.lines;
+  test("shows the result of an action above the menu, including a failure", () => {
+    const done = playDialogue(["k", "n1", responseInput("SHA256:x"), responseInput(inspection())]).turn.lines;
     expect(done[0]).toBe("re-keyed: started normally, it shows a new claim code on every console");
     const refused: Input = { kind: "answer", answer: { ok: false, lines: ["nobody has claimed this node"] } };
-    expect(script(["k", "n1", refused, answer(sight())]).turn.lines.slice(0, 2)).toEqual([
+    expect(playDialogue(["k", "n1", refused, responseInput(inspection())]).turn.lines.slice(0, 2)).toEqual([
       "nobody has claimed this node",
       "Corium rescue menu",
     ]);
-    const repaired = script(["f", "2", "vda8", answer(["Pass 1", "repaired"]), answer(sight())]).turn.lines;
+    const repaired = playDialogue([
+      "f",
+      "2",
+      "vda8",
+      responseInput(["Pass 1", "repaired"]),
+      responseInput(inspection()),
+    ]).turn.lines;
     expect(repaired.slice(0, 3)).toEqual(["Pass 1", "repaired", "/dev/vda8 was checked"]);
   });
 
-  test("of several systems one is chosen by number; none, a broken one and a mounted file system are told", () => {
-    const two = sight({ isLive: true, systems: [system("a"), system("b", { device: "/dev/vdb7" })] });
-    expect(script(["k", "2"], two).turn.lines).toContain("type: b");
-    expect(script(["k", "2", "b"], two).changes).toEqual([{ do: "re-key", device: "/dev/vdb7" }]);
-    expect(script(["k", "3"], two).turn.lines[0]).toBe("re-key which one?");
-    const said = (keys: readonly string[], seen: RescueSight): string | undefined =>
-      script([...keys, answer(seen)], seen).turn.lines[0];
-    expect(said(["k"], sight({ systems: [] }))).toBe("there is nothing to re-key");
-    expect(said(["k"], sight({ systems: [system("a", { problem: "it holds linux_raid_member" })] }))).toBe(
-      "a can't be re-keyed: it holds linux_raid_member",
-    );
-    expect(said(["f", "1"], sight())).toBe("/dev/vda7: mounted, checked before that");
+  test("selects one of several systems by number, and explains a missing or broken system and a mounted filesystem", () => {
+    const two = inspection({ isLive: true, systems: [system("a"), system("b", { device: "/dev/vdb7" })] });
+    expect(playDialogue(["k", "2"], two).turn.lines).toContain("type: b");
+    expect(playDialogue(["k", "2", "b"], two).changes).toEqual([{ do: "re-key", device: "/dev/vdb7" }]);
+    expect(playDialogue(["k", "3"], two).turn.lines[0]).toBe("re-key which one?");
+    const firstLineAfter = (keys: readonly string[], machine: RescueSight): string | undefined =>
+      playDialogue([...keys, responseInput(machine)], machine).turn.lines[0];
+    expect(firstLineAfter(["k"], inspection({ systems: [] }))).toBe("there is nothing to re-key");
+    expect(
+      firstLineAfter(["k"], inspection({ systems: [system("a", { problem: "it holds linux_raid_member" })] })),
+    ).toBe("a can't be re-keyed: it holds linux_raid_member");
+    expect(firstLineAfter(["f", "1"], inspection())).toBe("/dev/vda7: mounted, checked before that");
   });
 
-  test("a locked volume is opened with a key that is not shown; of several one is chosen by number", () => {
-    const asked = script(["u", answer(["vault"])]).turn;
-    expect([asked.isHidden, asked.lines[0]]).toEqual([
+  test("unlocks a volume with a hidden key, and selects one of several by number", () => {
+    const prompt = playDialogue(["u", responseInput(["vault"])]).turn;
+    expect([prompt.isHidden, prompt.lines[0]]).toEqual([
       true,
       expect.stringContaining("key of volume vault, which is not shown"),
     ]);
-    const { changes, turn } = script(["u", answer(["vault"]), "a key", answer(["bound"]), answer(sight())]);
+    const { changes, turn } = playDialogue([
+      "u",
+      responseInput(["vault"]),
+      "a key",
+      responseInput(["bound"]),
+      responseInput(inspection()),
+    ]);
     expect(changes).toEqual([{ do: "unlock", name: "vault", key: "a key" }]);
     expect(turn.lines.slice(0, 2)).toEqual(["bound", "volume vault is open"]);
     expect(turn.lines.join()).not.toContain("a key");
-    const two = ["u", answer(["vault", "attic"])] as const;
-    expect(script(two).turn.isHidden).toBeUndefined();
-    expect(script([...two, "2", "k"]).changes).toEqual([{ do: "unlock", name: "attic", key: "k" }]);
-    expect(script([...two, "3", "k"]).changes).toEqual([]);
-    expect(script(["u", answer([]), answer(sight())]).turn.lines[0]).toBe("no volume is locked");
-    expect(script(["u", answer(["vault"]), "q"]).changes).toEqual([]);
+    const two = ["u", responseInput(["vault", "attic"])] as const;
+    expect(playDialogue(two).turn.isHidden).toBeUndefined();
+    expect(playDialogue([...two, "2", "k"]).changes).toEqual([{ do: "unlock", name: "attic", key: "k" }]);
+    expect(playDialogue([...two, "3", "k"]).changes).toEqual([]);
+    expect(playDialogue(["u", responseInput([]), responseInput(inspection())]).turn.lines[0]).toBe(
+      "no volume is locked",
+    );
+    expect(playDialogue(["u", responseInput(["vault"]), "q"]).changes).toEqual([]);
   });
 
-  test("a renewal is offered by the medium alone", () => {
-    const live = sight({ isLive: true });
-    expect(script([], live).turn.lines.filter((line) => line.startsWith("  w  renew"))).toHaveLength(1);
-    expect(script(["w"], live).changes).toEqual([{ do: "ask-about-renewal" }]);
-    expect(script(["w"]).changes).toEqual([]);
+  test("offers renewal only when booted from the boot media", () => {
+    const live = inspection({ isLive: true });
+    expect(playDialogue([], live).turn.lines.filter((line) => line.startsWith("  w  renew"))).toHaveLength(1);
+    expect(playDialogue(["w"], live).changes).toEqual([{ do: "ask-about-renewal" }]);
+    expect(playDialogue(["w"]).changes).toEqual([]);
   });
 
-  test("a machine that can't be looked at still has a menu", () => {
-    const blind: Input = { kind: "answer", answer: { ok: false, lines: ["lsblk failed"] } };
-    const { state: next, lines } = stepRescue({ at: "looking", before: [] }, blind);
+  test("still shows the menu when inspecting the machine fails", () => {
+    const inspectionFailure: Input = { kind: "answer", answer: { ok: false, lines: ["lsblk failed"] } };
+    const { state: next, lines } = stepRescue({ at: "looking", before: [] }, inspectionFailure);
     expect([next?.at, lines.includes("problem: lsblk failed")]).toEqual(["menu", true]);
   });
 
-  test("silence and noise in the menu print nothing; noise anywhere never asks for a change", () => {
-    expect(script([{ kind: "timeout" }, "\u001b[24;80R"]).turn.lines).toEqual([]);
+  test("ignores timeouts and line noise in the menu, and never makes a change from random input", () => {
+    expect(playDialogue([{ kind: "timeout" }, "\u001b[24;80R"]).turn.lines).toEqual([]);
     const noise = fc.oneof(
       fc.constantFrom("k", "n", "f", "u", "s", "r", "o", "1", "2", "q"),
       fc.string({ unit: "binary" }),
@@ -154,8 +168,10 @@ describe("the rescue menu", () => {
       fc.property(fc.array(noise, { maxLength: 25 }), (lines) => {
         let turn: RescueTurn = beginRescue();
         for (const line of lines) {
-          if (turn.request?.do === "look" && turn.state !== undefined) turn = stepRescue(turn.state, answer(sight()));
-          if (turn.request?.do === "volumes" && turn.state !== undefined) turn = stepRescue(turn.state, answer(["v"]));
+          if (turn.request?.do === "look" && turn.state !== undefined)
+            turn = stepRescue(turn.state, responseInput(inspection()));
+          if (turn.request?.do === "volumes" && turn.state !== undefined)
+            turn = stepRescue(turn.state, responseInput(["v"]));
           const isKeyAsked = turn.state?.at === "key";
           if (turn.state === undefined) throw new Error("the menu never ends by itself");
           turn = stepRescue(turn.state, readTyped(line));

@@ -1,4 +1,7 @@
-/** The rescue menu: questions and answers, pure. No shell; what changes something asks for a name as it is shown. */
+/**
+ * Pure state machine for the rescue menu. The menu offers no shell, and the operator confirms a change by typing a
+ * displayed name.
+ */
 import type { FilesystemSeen, InstalledSystem, RescueSight } from "../operations/rescue.ts";
 import type { Answer, Input, Turn } from "./dialogue.ts";
 import { keyQuestion } from "./unlock-dialogue.ts";
@@ -10,7 +13,7 @@ export type RescueRequest =
   | { readonly do: "reset"; readonly device: string; readonly isWipingDisks: boolean }
   | { readonly do: "repair"; readonly device: string }
   | { readonly do: "volumes" }
-  /** A dialogue of its own (renew-dialogue.ts). */
+  /** Starts the separate renewal dialogue (renew-dialogue.ts). */
   | { readonly do: "ask-about-renewal" }
   | { readonly do: "unlock"; readonly name: string; readonly key: string }
   | { readonly do: "addresses" }
@@ -27,7 +30,7 @@ export type RescueState =
     }
   | { readonly at: "disks"; readonly sight: RescueSight; readonly system: InstalledSystem }
   | { readonly at: "seeking" }
-  /** systemd ends the menu; it comes back only if that does not happen. */
+  /** Waits for systemd to stop the menu. The menu reappears only if that does not happen. */
   | { readonly at: "leaving"; readonly done: string }
   | { readonly at: "volumes"; readonly names: readonly string[] }
   | { readonly at: "key"; readonly name: string }
@@ -43,7 +46,7 @@ export type RescueState =
 
 export type RescueTurn = Turn<RescueState, RescueRequest>;
 
-/** With what was just said above it. */
+/** Starts the rescue menu. The lines in `before`, usually the result of the last action, are shown above it. */
 export const beginRescue = (before: readonly string[] = []): RescueTurn => ({
   state: { at: "looking", before },
   lines: [],
@@ -51,8 +54,8 @@ export const beginRescue = (before: readonly string[] = []): RescueTurn => ({
 });
 
 export function stepRescue(state: RescueState, input: Input): RescueTurn {
-  if (input.kind === "answer") return answered(state, input.answer);
-  if (state.at === "menu") return menu(state.sight, input);
+  if (input.kind === "answer") return handleResponse(state, input.answer);
+  if (state.at === "menu") return handleMenuKey(state.sight, input);
   if (state.at === "leaving") return input.kind === "timeout" ? beginRescue() : { state, lines: [] };
   if (isCancel(input)) return beginRescue([NOTHING_CHANGED]);
   const number = input.kind === "text" && /^[1-9]\d?$/.test(input.text) ? Number(input.text) : 0;
@@ -63,11 +66,11 @@ export function stepRescue(state: RescueState, input: Input): RescueTurn {
       return { state, lines: [] };
     case "volumes": {
       const name = state.names[number - 1];
-      return name === undefined ? chooseVolume(state.names) : askKey(name);
+      return name === undefined ? chooseVolume(state.names) : promptForKey(name);
     }
     case "key": {
       const { name } = state;
-      if (input.kind !== "text") return askKey(name);
+      if (input.kind !== "text") return promptForKey(name);
       const sent: RescueState = { at: "sent", done: `volume ${name} is open` };
       return { state: sent, lines: ["opening it"], request: { do: "unlock", name, key: input.text } };
     }
@@ -94,17 +97,17 @@ export function stepRescue(state: RescueState, input: Input): RescueTurn {
   }
 }
 
-function answered(state: RescueState, answer: Answer): RescueTurn {
+function handleResponse(state: RescueState, response: Answer): RescueTurn {
   if (state.at === "looking") {
-    if (answer.ok) return showMenu(answer.json as RescueSight, state.before);
-    const blind = { isLive: false, hostname: "corium", systems: [], filesystems: [], addresses: [] };
-    return showMenu({ ...blind, problems: answer.lines }, state.before);
+    if (response.ok) return showMenu(response.json as RescueSight, state.before);
+    const emptyInspection = { isLive: false, hostname: "corium", systems: [], filesystems: [], addresses: [] };
+    return showMenu({ ...emptyInspection, problems: response.lines }, state.before);
   }
-  if (!answer.ok) return beginRescue(shown(answer.lines));
+  if (!response.ok) return beginRescue(shown(response.lines));
   if (state.at === "leaving") return { state, lines: [state.done] };
-  if (state.at === "seeking") return chooseVolume(answer.json as readonly string[]);
-  const told = Array.isArray(answer.json) ? answer.json.filter((line) => typeof line === "string") : [];
-  return beginRescue(shown([...told, state.at === "sent" ? state.done : ""].filter((line) => line !== "")));
+  if (state.at === "seeking") return chooseVolume(response.json as readonly string[]);
+  const outputLines = Array.isArray(response.json) ? response.json.filter((line) => typeof line === "string") : [];
+  return beginRescue(shown([...outputLines, state.at === "sent" ? state.done : ""].filter((line) => line !== "")));
 }
 
 function showMenu(sight: RescueSight, before: readonly string[]): RescueTurn {
@@ -136,11 +139,11 @@ function showMenu(sight: RescueSight, before: readonly string[]): RescueTurn {
   };
 }
 
-function menu(sight: RescueSight, input: Input): RescueTurn {
+function handleMenuKey(sight: RescueSight, input: Input): RescueTurn {
   if (input.kind === "timeout" || input.kind === "junk") return { state: { at: "menu", sight }, lines: [] };
   const name = sight.systems.length === 1 ? (sight.systems[0]?.name ?? "corium") : sight.hostname || "corium";
   const leave = (way: "start" | "reboot" | "poweroff", what: string): RescueTurn =>
-    confirm(sight, name, [`this will ${what}`], { do: "leave", way }, "asked for");
+    promptForConfirmation(sight, name, [`this will ${what}`], { do: "leave", way }, "asked for");
   switch (input.kind === "text" ? input.text.toLowerCase() : "") {
     case "w":
       if (!sight.isLive) return beginRescue(["a node is renewed from the rescue menu of a medium"]);
@@ -150,7 +153,7 @@ function menu(sight: RescueSight, input: Input): RescueTurn {
     case "x":
       return chooseSystem(sight, sight.systems, "reset");
     case "n":
-      return confirm(sight, name, ["all links ask for their addresses again"], { do: "addresses" }, "");
+      return promptForConfirmation(sight, name, ["all links ask for their addresses again"], { do: "addresses" }, "");
     case "f":
       return chooseFilesystem(sight);
     case "u":
@@ -200,7 +203,7 @@ function confirmReset(sight: RescueSight, { name, device }: InstalledSystem, isW
     `its data disks are ${isWipingDisks ? "WIPED" : "kept"}; the installed system stays`,
   ];
   const done = `${name} is reset at its next start from its own disk`;
-  return confirm(sight, name, lines, { do: "reset", device, isWipingDisks }, done);
+  return promptForConfirmation(sight, name, lines, { do: "reset", device, isWipingDisks }, done);
 }
 
 function confirmReKey(sight: RescueSight, { name, device, problem }: InstalledSystem): RescueTurn {
@@ -210,13 +213,13 @@ function confirmReKey(sight: RescueSight, { name, device, problem }: InstalledSy
     `re-key ${name}: its operator CA commands it no more, and it can be claimed again`,
     "cluster, disks and documents are kept",
   ];
-  return confirm(sight, name, lines, { do: "re-key", device }, done);
+  return promptForConfirmation(sight, name, lines, { do: "re-key", device }, done);
 }
 
 function chooseVolume(names: readonly string[]): RescueTurn {
   const [only, ...more] = names;
   if (only === undefined) return beginRescue(["no volume is locked", NOTHING_CHANGED]);
-  if (more.length === 0) return askKey(only);
+  if (more.length === 0) return promptForKey(only);
   return {
     state: { at: "volumes", names },
     lines: shown([
@@ -227,7 +230,7 @@ function chooseVolume(names: readonly string[]): RescueTurn {
   };
 }
 
-const askKey = (name: string): RescueTurn => ({
+const promptForKey = (name: string): RescueTurn => ({
   state: { at: "key", name },
   lines: keyQuestion(name),
   isHidden: true,
@@ -241,25 +244,32 @@ function chooseFilesystem(sight: RescueSight): RescueTurn {
     lines: shown([
       "file systems of installed systems:",
       ...filesystems.map(
-        (each, at) => `  ${at + 1}  ${each.device}  ${each.what} on ${each.disk}: ${standing(each) ?? "not mounted"}`,
+        (each, at) =>
+          `  ${at + 1}  ${each.device}  ${each.what} on ${each.disk}: ${repairBlocker(each) ?? "not mounted"}`,
       ),
       "number of the one to check and repair, or q to go back:",
     ]),
   };
 }
 
-const standing = ({ isMounted, problem }: FilesystemSeen): string | undefined =>
+const repairBlocker = ({ isMounted, problem }: FilesystemSeen): string | undefined =>
   isMounted ? "mounted, checked before that" : problem;
 
 function confirmRepair(sight: RescueSight, found: FilesystemSeen): RescueTurn {
-  const why = standing(found);
-  if (why !== undefined) return beginRescue(shown([`${found.device}: ${why}`, NOTHING_CHANGED]));
+  const blocker = repairBlocker(found);
+  if (blocker !== undefined) return beginRescue(shown([`${found.device}: ${blocker}`, NOTHING_CHANGED]));
   const words = found.device.replace(/^\/dev\//, "");
   const lines = [`check ${found.device} and repair whatever is found; what is damaged may be lost`];
-  return confirm(sight, words, lines, { do: "repair", device: found.device }, `${found.device} was checked`);
+  return promptForConfirmation(
+    sight,
+    words,
+    lines,
+    { do: "repair", device: found.device },
+    `${found.device} was checked`,
+  );
 }
 
-const confirm = (
+const promptForConfirmation = (
   sight: RescueSight,
   words: string,
   lines: readonly string[],

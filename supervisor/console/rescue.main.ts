@@ -1,4 +1,4 @@
-/** `corium rescue TTY`: the menu that is left when a node can't be started, or is not to be. */
+/** `corium rescue TTY` shows the rescue menu, for a node that cannot start or that the operator chose not to start. */
 import { aborted } from "../node/aborted.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
@@ -42,7 +42,8 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const paths = nodePaths();
   const boot = (await readBootFacts(host, paths)) ?? { mode: "disk" as const };
   const stopped = aborted(io.signal).then(() => fail("stopped", "the rescue menu is ending"));
-  // Probing only reads, and beside a node that starts it can outlast systemd's patience: a stop does not wait for it.
+  // Shutdown does not wait for the disk probe. The probe is read-only, and while the node is starting it can take
+  // longer than systemd's stop timeout.
   const readDisks: RenewalPorts["readInventory"] = () => Promise.race([readInventory(host, boot), stopped]);
   const rescue = createRescue({
     host,
@@ -58,27 +59,28 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const report = (line: string): void => void terminal.write(`\r\n${shown([line]).join("\r\n")}`);
   const live = { host, paths, boot, readInventory: readDisks, report };
   const perform = async (request: RescueRequest): Promise<Answer> => {
-    if (request.do !== "ask-about-renewal") return answerOf(await resultOf(rescue, request));
-    const renewing = async (asked: RenewRequest): Promise<Answer> => answerOf(await renewalOf(live, asked));
-    await converse(terminal, beginRenew(), { step: stepRenew, perform: renewing, signal: io.signal });
+    if (request.do !== "ask-about-renewal") return toDialogueResponse(await executeRescueRequest(rescue, request));
+    const performRenewal = async (renewRequest: RenewRequest): Promise<Answer> =>
+      toDialogueResponse(await executeRenewRequest(live, renewRequest));
+    await converse(terminal, beginRenew(), { step: stepRenew, perform: performRenewal, signal: io.signal });
     return { ok: true, json: undefined };
   };
   while (!io.signal.aborted) await converse(terminal, beginRescue(), { step: stepRescue, perform, signal: io.signal });
 }
 
-async function openState(of: Pick<Paths, "database" | "marker">): Promise<Result<State, AppError>> {
+async function openState(statePaths: Pick<Paths, "database" | "marker">): Promise<Result<State, AppError>> {
   try {
     const { openState: open } = await import("../../state/open.ts");
-    return open(of);
+    return open(statePaths);
   } catch (error) {
     return fail("state-unreadable", `the database can't be opened: ${error instanceof Error ? error.message : "?"}`);
   }
 }
 
-const answerOf = (done: Result<unknown, AppError>): Answer =>
-  done.ok ? { ok: true, json: done.value } : { ok: false, lines: formatError(done.error).split("\n") };
+const toDialogueResponse = (result: Result<unknown, AppError>): Answer =>
+  result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };
 
-async function renewalOf(
+async function executeRenewRequest(
   live: Pick<RenewalPorts, "host" | "readInventory" | "report"> & { readonly paths: Paths; readonly boot: BootFacts },
   request: RenewRequest,
 ): Promise<Result<unknown, AppError>> {
@@ -103,7 +105,7 @@ async function renewalOf(
   }
 }
 
-function resultOf(
+function executeRescueRequest(
   rescue: Rescue,
   request: Exclude<RescueRequest, { readonly do: "ask-about-renewal" }>,
 ): Promise<Result<unknown, AppError>> {

@@ -1,21 +1,24 @@
-/** Lines of a terminal, queued until somebody asks for one. */
+/** Queues the lines typed on a terminal until they are read. */
 import type { Host } from "../../lib/core/ports.ts";
 import type { Terminal } from "./converse.ts";
 import type { Tty } from "./tty.ts";
 
-/** A port that is flooded does not fill the memory. */
-const MOST = 64;
+/** The limit keeps a flooded serial port from filling the memory. */
+const MAX_QUEUED_LINES = 64;
 
 export interface QueuedTerminal extends Terminal {
-  /** Read already and not asked for yet. */
+  /** Returns true if a typed line is waiting in the queue. */
   readonly hasLine: () => boolean;
-  /** The next line is one that says nothing. */
+  /** Returns true if the next queued line is blank. */
   readonly isEmptyNext: () => boolean;
-  /** Until a line comes, the time is over, or the program is to end. */
+  /** Waits until a line arrives, the time has passed, or the program is shutting down. */
   readonly pause: (ms: number) => Promise<void>;
 }
 
-/** `stty`: a serial line is often logged, and the log would have what was typed. */
+/**
+ * Echo is turned off with `stty` for secrets, because serial consoles are often logged and the log would contain what
+ * was typed.
+ */
 const sttyArgv = (path: string, isOn: boolean): string[] => ["stty", "-F", path, isOn ? "echo" : "-echo"];
 
 export function terminalOn(
@@ -23,10 +26,10 @@ export function terminalOn(
   { clock, exec }: Pick<Host, "clock" | "exec">,
   signal: AbortSignal,
 ): QueuedTerminal {
-  const typed: string[] = [];
+  const queuedLines: string[] = [];
   let wake = new AbortController();
   tty.onLine((line) => {
-    if (typed.length < MOST) typed.push(line);
+    if (queuedLines.length < MAX_QUEUED_LINES) queuedLines.push(line);
     wake.abort();
   });
   const pause = async (ms: number): Promise<void> => {
@@ -37,12 +40,12 @@ export function terminalOn(
     isScreen: tty.isScreen,
     write: (text) => tty.write(text),
     setEcho: async (isOn) => (await exec({ argv: sttyArgv(tty.path, isOn), timeoutMs: 5_000 })).exitCode === 0,
-    forget: () => void typed.splice(0),
-    isEmptyNext: () => typed[0]?.trim() === "",
-    hasLine: () => typed.length > 0,
+    forget: () => void queuedLines.splice(0),
+    isEmptyNext: () => queuedLines[0]?.trim() === "",
+    hasLine: () => queuedLines.length > 0,
     nextLine: async (timeoutMs) => {
-      if (typed.length === 0 && timeoutMs > 0 && !signal.aborted) await pause(timeoutMs);
-      return typed.shift();
+      if (queuedLines.length === 0 && timeoutMs > 0 && !signal.aborted) await pause(timeoutMs);
+      return queuedLines.shift();
     },
     pause,
   };

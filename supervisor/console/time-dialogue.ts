@@ -1,4 +1,7 @@
-/** `s`: the clock is set by whoever stands before the machine, for one without a time server and a battery. Pure. */
+/**
+ * Pure state machine for the console key `s`, which lets the operator set the clock of a machine that has no NTP server
+ * and no clock battery.
+ */
 import type { TimeAnswer } from "../../api/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
@@ -20,7 +23,7 @@ export const beginTime = (name: string): TimeTurn => ({
 });
 
 export function stepTime(state: TimeState, input: Input): TimeTurn {
-  if (input.kind === "answer") return answered(state, input);
+  if (input.kind === "answer") return handleResponse(state, input);
   if (isCancel(input)) return over(NOTHING_CHANGED);
   const { name } = state;
   switch (state.at) {
@@ -28,12 +31,12 @@ export function stepTime(state: TimeState, input: Input): TimeTurn {
     case "sent":
       return { state, lines: [] };
     case "time": {
-      const time = input.kind === "text" ? readTime(input.text) : undefined;
-      if (time === undefined) return askTime(name, state.now);
+      const time = input.kind === "text" ? parseTypedTime(input.text) : undefined;
+      if (time === undefined) return promptForTime(name, state.now);
       return {
         state: { at: "confirm", name, now: state.now, time },
         lines: shown([
-          `this will set the clock from ${inWords(state.now)} to ${inWords(time)}`,
+          `this will set the clock from ${formatUtcMinute(state.now)} to ${formatUtcMinute(time)}`,
           ask(name),
           "(or q to go back)",
         ]),
@@ -49,17 +52,17 @@ export function stepTime(state: TimeState, input: Input): TimeTurn {
   }
 }
 
-function answered(state: TimeState, { answer }: Input & { readonly kind: "answer" }): TimeTurn {
+function handleResponse(state: TimeState, { answer }: Input & { readonly kind: "answer" }): TimeTurn {
   if (!answer.ok) return over(...answer.lines);
   const { now, synchronized, latest } = answer.json as TimeAnswer;
-  if (state.at === "sent") return over(`the clock says ${inWords(now)}`);
-  if (!synchronized) return askTime(state.name, now);
-  const kept = `a time server keeps the clock, which says ${inWords(now)}`;
-  if (latest === undefined) return over(kept, NOTHING_CHANGED);
+  if (state.at === "sent") return over(`the clock says ${formatUtcMinute(now)}`);
+  if (!synchronized) return promptForTime(state.name, now);
+  const synchronizedMessage = `a time server keeps the clock, which says ${formatUtcMinute(now)}`;
+  if (latest === undefined) return over(synchronizedMessage, NOTHING_CHANGED);
   return {
     state: { at: "confirm", name: state.name, now, time: now },
     lines: shown([
-      `${kept}; certificates are judged by ${inWords(latest)}, which was confirmed once`,
+      `${synchronizedMessage}; certificates are judged by ${formatUtcMinute(latest)}, which was confirmed once`,
       "if that was wrong, they are judged by the clock again:",
       ask(state.name),
       "(or q to go back)",
@@ -67,16 +70,16 @@ function answered(state: TimeState, { answer }: Input & { readonly kind: "answer
   };
 }
 
-const askTime = (name: string, now: string): TimeTurn => ({
+const promptForTime = (name: string, now: string): TimeTurn => ({
   state: { at: "time", name, now },
   lines: shown([
-    `the clock says ${inWords(now)}, and no time server keeps it`,
+    `the clock says ${formatUtcMinute(now)}, and no time server keeps it`,
     "type the right time in UTC, like 2026-01-31 12:00 (or q to go back):",
   ]),
 });
 
-/** The typed time, if it has the wanted form and names a day that exists. */
-function readTime(text: string): string | undefined {
+/** Returns the typed time as an ISO string, or undefined if the format is wrong or the date does not exist. */
+function parseTypedTime(text: string): string | undefined {
   const [, day, time] = /^(\d{4}-\d{2}-\d{2})[T ]+(\d{2}:\d{2}(?::\d{2})?) *(?:Z|UTC)?$/i.exec(text) ?? [];
   const at = new Date(`${day}T${time}Z`);
   if (Number.isNaN(at.getTime())) return undefined;
@@ -84,4 +87,4 @@ function readTime(text: string): string | undefined {
   return iso.startsWith(day ?? "") ? iso : undefined;
 }
 
-const inWords = (iso: string): string => `${iso.slice(0, 16).replace("T", " ")} UTC`;
+const formatUtcMinute = (iso: string): string => `${iso.slice(0, 16).replace("T", " ")} UTC`;

@@ -1,9 +1,9 @@
-/** A console on a pseudo-terminal that is its controlling one, as systemd gives it. */
+/** A script that runs a console on its controlling pseudo-terminal, the way systemd starts it. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { until } from "../../sandbox/until.ts";
 
-const ECHO = `
+const ECHO_SCRIPT = `
 import { onTty } from ${JSON.stringify(join(import.meta.dir, "tty.ts"))};
 import { readTyped } from ${JSON.stringify(join(import.meta.dir, "typed.ts"))};
 process.exit(await onTty(process.env.PORT, { env: {}, err: console.error }, async (tty) => {
@@ -19,19 +19,20 @@ test.each([
   ["Ctrl+D", "\u0004", "junk"],
   ["Ctrl+S", "\u0013", "empty"],
 ])(
-  "a console on which %s was held never answered again",
+  "keeps responding after %s is held down",
   async (_name, key, kind) => {
-    let shown = "";
-    const child = Bun.spawn([process.execPath, "-e", ECHO], {
+    let output = "";
+    const child = Bun.spawn([process.execPath, "-e", ECHO_SCRIPT], {
       env: { ...process.env, PORT: "/dev/tty" },
-      terminal: { data: (_terminal, bytes) => void (shown += Buffer.from(bytes).toString()) },
+      terminal: { data: (_terminal, bytes) => void (output += Buffer.from(bytes).toString()) },
     });
-    const sees = (text: string) => until(text, async () => shown.includes(text), { limitMs: 50_000, everyMs: 20 });
+    const waitForOutput = (text: string) =>
+      until(text, async () => output.includes(text), { limitMs: 50_000, everyMs: 20 });
     try {
-      await sees("ready");
+      await waitForOutput("ready");
       child.terminal?.write(`${key.repeat(200)}\rwrong\u0003d\r`);
-      await sees('{"kind":"text","text":"d"}');
-      await sees(`{"kind":"${kind}"}`);
+      await waitForOutput('{"kind":"text","text":"d"}');
+      await waitForOutput(`{"kind":"${kind}"}`);
       expect(child.exitCode).toBeNull();
     } finally {
       child.kill("SIGKILL");
@@ -41,7 +42,7 @@ test.each([
   60_000,
 );
 
-test("a console whose input had ended stayed, deaf, instead of ending to be started again", async () => {
-  const child = Bun.spawn([process.execPath, "-e", ECHO], { env: { ...process.env, PORT: "/dev/null" } });
+test("exits when its input ends, so that systemd can restart it", async () => {
+  const child = Bun.spawn([process.execPath, "-e", ECHO_SCRIPT], { env: { ...process.env, PORT: "/dev/null" } });
   expect(await child.exited).toBe(0);
 }, 60_000);

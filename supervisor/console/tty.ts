@@ -1,37 +1,39 @@
 /**
- * The terminal itself: an open device, lines that a person types, text that goes out. The only file of the console
- * that touches the machine: a terminal is no port of the Host, only this entry point has one.
+ * Opens a terminal device, reads typed lines and writes text. This is the only console file that accesses the machine
+ * directly: terminals are not part of the Host interface, because only this entry point uses one.
  */
 import type { CommandIo } from "../../lib/core/command.ts";
 import { closeSync, constants, createReadStream, openSync, write } from "node:fs";
 import { createInterface } from "node:readline";
 
 export interface Tty {
-  /** Virtual consoles understand cursor control; of a serial line nobody knows what is at its other end. */
+  /**
+   * True for a virtual console, which supports cursor control. The device at the other end of a serial line is unknown.
+   */
   readonly isScreen: boolean;
   readonly path: string;
-  /** Resolves when the device took it; a stalled line blocks its own console only. */
+  /** Resolves when the device has accepted the text. A stalled line blocks only its own console. */
   write(text: string): Promise<void>;
   onLine(listener: (line: string) => void): void;
-  /** Resolves when nothing can be typed any more: the line hung up. */
+  /** Resolves when the line hangs up and no more input can arrive. */
   readonly ended: Promise<void>;
   close(): void;
 }
 
 /**
- * No key sends a signal (Ctrl+C, Ctrl+\, Ctrl+Z) or ends the input (Ctrl+D), and any key undoes Ctrl+S. Echo is on again
- * where the console before this one ended in the middle of a passphrase.
+ * With these stty settings, no key sends a signal (Ctrl+C, Ctrl+\, Ctrl+Z) or ends the input (Ctrl+D), and any key
+ * undoes Ctrl+S. They also restore echo, in case the previous console exited during a passphrase prompt.
  */
-const PLAIN_KEYS = ["-isig", "eof", "undef", "ixany", "echo"];
+const STTY_SETTINGS = ["-isig", "eof", "undef", "ixany", "echo"];
 
-/** `tty1`, `ttyS0`, `hvc0`, or a path. */
+/** Opens a terminal by name (`tty1`, `ttyS0`, `hvc0`) or by path. */
 export function openTty(name: string, term: string | undefined): Tty {
   const path = name.startsWith("/") ? name : `/dev/${name}`;
-  // Not our controlling terminal: a hang-up of the line must not end the process.
+  // O_NOCTTY keeps this from becoming the controlling terminal, so that a hang-up does not kill the process.
   const fd = openSync(path, constants.O_RDWR | constants.O_NOCTTY);
-  Bun.spawnSync(["stty", ...PLAIN_KEYS], { stdio: [fd, "ignore", "ignore"], timeout: 10_000 });
+  Bun.spawnSync(["stty", ...STTY_SETTINGS], { stdio: [fd, "ignore", "ignore"], timeout: 10_000 });
   const input = createReadStream("", { fd, autoClose: false });
-  // A line that hangs up ends the input; the unit restarts the console.
+  // A hang-up ends the input, and the systemd unit then restarts the console.
   const lines = createInterface({ input });
   const ended = new Promise<void>((resolve) => lines.on("close", resolve).on("error", () => resolve()));
   input.on("error", () => input.destroy());
@@ -48,7 +50,7 @@ export function openTty(name: string, term: string | undefined): Tty {
   };
 }
 
-/** A terminal takes as much as it has room for. */
+/** Writes in a loop, because a terminal accepts only as many bytes as its buffer holds. */
 function writeAll(fd: number, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     const next = (offset: number): void => {
@@ -59,7 +61,7 @@ function writeAll(fd: number, bytes: Uint8Array): Promise<void> {
   });
 }
 
-/** Opens it, and closes it whatever happens; the exit status of a command that lives on one. */
+/** Opens a terminal, runs `use` on it and always closes it. Returns the exit status for the command. */
 export async function onTty(name: string, io: CommandIo, use: (tty: Tty) => Promise<void>): Promise<number> {
   let tty: Tty;
   try {

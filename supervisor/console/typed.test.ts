@@ -2,18 +2,18 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { readTyped } from "./typed.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-describe("a line from a terminal", () => {
-  test("is what was typed, without blanks at its ends", () => {
+describe("parseTypedLine", () => {
+  test("trims text, and recognizes an empty line and Escape", () => {
     expect(readTyped(" wipe S5Y1 \r")).toEqual({ kind: "text", text: "wipe S5Y1" });
     expect(readTyped("  ")).toEqual({ kind: "empty" });
     expect(readTyped("\u001b")).toEqual({ kind: "cancel" });
     expect(readTyped("\u001b\u001b\r")).toEqual({ kind: "cancel" });
   });
 
-  test("arrow keys, answers of a terminal, noise of a wrong speed and pastes without end are nothing", () => {
+  test("treats arrow keys, terminal replies, line noise and overlong pastes as junk", () => {
     for (const line of [
       "\u001b[A",
       "i\u001b[D",
@@ -28,7 +28,7 @@ describe("a line from a terminal", () => {
     }
   });
 
-  test("whatever comes, text is printable and short", () => {
+  test("returns only short printable text for any input", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (line) => {
         const typed = readTyped(line);

@@ -1,4 +1,7 @@
-/** `u`: an encrypted volume that stayed locked is opened with a key that is typed and not shown. Pure. */
+/**
+ * Pure state machine for the console key `u`, which opens a locked encrypted volume with a key that is typed without
+ * echo.
+ */
 import type { NodeAnswer, UnlockAnswer } from "../../api/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { isCancel, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
@@ -19,7 +22,7 @@ export const beginUnlock = (): UnlockTurn => ({
 });
 
 export function stepUnlock(state: UnlockState, input: Input): UnlockTurn {
-  if (input.kind === "answer") return answered(state, input);
+  if (input.kind === "answer") return handleResponse(state, input);
   if (isCancel(input)) return over(NOTHING_CHANGED);
   switch (state.at) {
     case "looking":
@@ -27,11 +30,11 @@ export function stepUnlock(state: UnlockState, input: Input): UnlockTurn {
       return { state, lines: [] };
     case "choosing": {
       const name = input.kind === "text" ? state.names.find((each) => each === input.text) : undefined;
-      return name === undefined ? choose(state.names) : askKey(name);
+      return name === undefined ? promptForVolume(state.names) : promptForKey(name);
     }
     case "typing": {
       const { name } = state;
-      if (input.kind !== "text") return askKey(name);
+      if (input.kind !== "text") return promptForKey(name);
       return {
         state: { at: "sent", name },
         lines: ["opening it"],
@@ -41,7 +44,7 @@ export function stepUnlock(state: UnlockState, input: Input): UnlockTurn {
   }
 }
 
-function answered(state: UnlockState, { answer }: Input & { readonly kind: "answer" }): UnlockTurn {
+function handleResponse(state: UnlockState, { answer }: Input & { readonly kind: "answer" }): UnlockTurn {
   if (!answer.ok) return over(...answer.lines, NOTHING_CHANGED);
   if (state.at === "sent") {
     const { boundAnew, problems } = answer.json as UnlockAnswer;
@@ -56,10 +59,10 @@ function answered(state: UnlockState, { answer }: Input & { readonly kind: "answ
   const names = (storage.volumes ?? []).filter((volume) => volume.state === "locked").map(({ name }) => name);
   const [only, ...more] = names;
   if (only === undefined) return over("no volume is locked", NOTHING_CHANGED);
-  return more.length === 0 ? askKey(only) : choose(names);
+  return more.length === 0 ? promptForKey(only) : promptForVolume(names);
 }
 
-const choose = (names: readonly string[]): UnlockTurn => ({
+const promptForVolume = (names: readonly string[]): UnlockTurn => ({
   state: { at: "choosing", names },
   lines: shown(["locked:", ...names.map((name) => `  ${name}`), "type the name of one, or q to go back:"]),
 });
@@ -67,7 +70,7 @@ const choose = (names: readonly string[]): UnlockTurn => ({
 export const keyQuestion = (name: string): readonly string[] =>
   shown([`passphrase or recovery key of volume ${name}, which is not shown (or q to go back):`]);
 
-const askKey = (name: string): UnlockTurn => ({
+const promptForKey = (name: string): UnlockTurn => ({
   state: { at: "typing", name },
   lines: keyQuestion(name),
   isHidden: true,

@@ -1,19 +1,19 @@
-/** What a key shows: answers of the API as plain lines. Looks only. */
+/** Read-only detail views. Each one belongs to a console key and renders an API response as plain lines. */
 import type { ConfigStatusAnswer, DiskAnswer, LogLine, NodeAnswer } from "../../api/wire.ts";
 import type { LocalGet } from "./gather.ts";
 import { holderOf, printable } from "./frame.ts";
 
-type View = (get: LocalGet) => Promise<readonly string[]>;
+type DetailView = (get: LocalGet) => Promise<readonly string[]>;
 
-const views: Readonly<Record<string, View>> = {
+const views: Readonly<Record<string, DetailView>> = {
   l: async (get) => {
-    const text = await textOf(get, "/v1/logs?unit=corium-bootstrap.service&lines=18");
+    const text = await fetchText(get, "/v1/logs?unit=corium-bootstrap.service&lines=18");
     if (typeof text !== "string") return text.lines;
-    const lines = ndjson<LogLine>(text).map((line) => `${line.at.slice(11, 19)} ${line.message}`);
+    const lines = parseNdjson<LogLine>(text).map((line) => `${line.at.slice(11, 19)} ${line.message}`);
     return ["log of corium-bootstrap:", ...(lines.length === 0 ? ["nothing yet"] : lines)];
   },
   d: async (get) => {
-    const text = await textOf(get, "/v1/disks");
+    const text = await fetchText(get, "/v1/disks");
     if (typeof text !== "string") return text.lines;
     const disks = (JSON.parse(text) as { readonly disks: readonly DiskAnswer[] }).disks;
     return [
@@ -26,7 +26,7 @@ const views: Readonly<Record<string, View>> = {
     ];
   },
   n: async (get) => {
-    const text = await textOf(get, "/v1/node");
+    const text = await fetchText(get, "/v1/node");
     if (typeof text !== "string") return text.lines;
     const node = JSON.parse(text) as NodeAnswer;
     return [
@@ -43,14 +43,14 @@ const views: Readonly<Record<string, View>> = {
     ];
   },
   c: async (get) => {
-    const text = await textOf(get, "/v1/config/status");
+    const text = await fetchText(get, "/v1/config/status");
     if (typeof text !== "string") return text.lines;
     const status = JSON.parse(text) as ConfigStatusAnswer;
     return [`configuration: ${status.state}`, ...status.reasons.map((reason) => `  ${reason.message}`)];
   },
 };
 
-/** Undefined for a key that shows nothing. */
+/** Fetches and renders the detail view for a console key. Returns undefined if the key has no view. */
 export async function viewFor(key: string, get: LocalGet): Promise<readonly string[] | undefined> {
   const view = Object.hasOwn(views, key) ? views[key] : undefined;
   if (view === undefined) return undefined;
@@ -61,10 +61,10 @@ export async function viewFor(key: string, get: LocalGet): Promise<readonly stri
   }
 }
 
-async function textOf(get: LocalGet, path: string): Promise<string | { readonly lines: readonly string[] }> {
-  const answer = await get(path);
-  return "text" in answer ? answer.text : { lines: [`api: ${answer.problem}`] };
+async function fetchText(get: LocalGet, path: string): Promise<string | { readonly lines: readonly string[] }> {
+  const response = await get(path);
+  return "text" in response ? response.text : { lines: [`api: ${response.problem}`] };
 }
 
-const ndjson = <T>(text: string): readonly T[] =>
+const parseNdjson = <T>(text: string): readonly T[] =>
   text.split("\n").flatMap((line) => (line.trim() === "" ? [] : [JSON.parse(line) as T]));

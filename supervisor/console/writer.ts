@@ -1,6 +1,8 @@
-/** From one state of the screen to the next with as few bytes as possible: a 9600 baud line has 960 a second. */
+/** Updates a terminal with as few bytes as possible, because a 9600 baud line carries only 960 bytes per second. */
 
-/** For terminals without cursor control: only the lines that are new, in the frame's order; `all` repeats everything. */
+/**
+ * Returns only the new lines, in order, for a terminal without cursor control. `renderSerialOutput` repeats every line.
+ */
 export function appendChanges(before: readonly string[], after: readonly string[]): string {
   const known = new Set(before);
   const fresh = after.filter((line) => line !== "" && !known.has(line));
@@ -13,10 +15,12 @@ export const appendAll = (lines: readonly string[]): string =>
     .map((line) => `${line}\r\n`)
     .join("")}`;
 
-/** Clear, home, and every line; used at first and after something else wrote on the screen. */
+/**
+ * Clears the screen and draws every line. Used for the first frame and after something else has written to the screen.
+ */
 export const paintAll = (lines: readonly string[]): string => `\x1b[2J\x1b[H${lines.join("\r\n")}`;
 
-/** Rows that differ are written over and cleared to their end (ECMA-48 CUP and EL, as in a VT100). */
+/** Overwrites the rows that differ and clears each to its end (ECMA-48 CUP and EL, as on a VT100). */
 export function paintChanges(before: readonly string[], after: readonly string[]): string {
   if (before.length !== after.length) return paintAll(after);
   return after

@@ -1,53 +1,65 @@
-/** What journalctl is asked. Whatever a caller gave is the value of an option, and was checked here. Pure. */
+/** Builds journalctl arguments. Caller input is validated here and only ever appears as the value of an option. */
 import { JOURNAL_FIELDS, KERNEL } from "./parse.ts";
 
 export interface JournalSource {
-  /** Empty: everything in the journal. */
+  /** The units to read. An empty list selects the whole journal. */
   readonly units: readonly string[] | typeof KERNEL;
-  /** 0 is this one, -1 the one before; absent: all that the journal has. */
+  /** 0 is the current boot and -1 the previous one. Undefined selects all boots in the journal. */
   readonly boot?: number | undefined;
 }
 
-/** Without `*`, `?` and `[`, which journalctl would expand, and without a dash at its beginning. */
-const UNIT = /^[\w:.@\\][\w:.@\\-]{0,246}$/;
-const KINDS = /\.(?:service|socket|device|mount|automount|swap|target|path|timer|slice|scope)$/;
+/** A unit name must not start with a dash, or contain `*`, `?` or `[`, which journalctl would expand. */
+const UNIT_NAME_PATTERN = /^[\w:.@\\][\w:.@\\-]{0,246}$/;
+const UNIT_SUFFIX_PATTERN = /\.(?:service|socket|device|mount|automount|swap|target|path|timer|slice|scope)$/;
 
-/** With its kind, as systemd calls it; undefined for what is no name of a unit. */
+/**
+ * Returns the full systemd unit name, adding `.service` if it has no type suffix. Returns undefined for an invalid
+ * name.
+ */
 export function unitNamed(name: string): string | undefined {
-  if (!UNIT.test(name)) return undefined;
-  return KINDS.test(name) ? name : `${name}.service`;
+  if (!UNIT_NAME_PATTERN.test(name)) return undefined;
+  return UNIT_SUFFIX_PATTERN.test(name) ? name : `${name}.service`;
 }
 
 const CURSOR = /^s=[0-9a-f]{32};i=[0-9a-f]{1,16};b=[0-9a-f]{32}(?:;[mtx]=[0-9a-f]{1,16}){3}$/;
 
-/** A place in the journal is a cursor of its own, or `@` and milliseconds since 1970 where no line has given one. */
+/**
+ * A journal position is a journalctl cursor or, if no line has provided a cursor yet, `@` followed by Unix
+ * milliseconds.
+ */
 export const isPlace = (text: string): boolean => /^@\d{1,15}$/.test(text) || CURSOR.test(text);
 export const placeAt = (atMs: number): string => `@${Math.max(0, atMs)}`;
 
-/** A cursor begins with the file's own numbers, and a line has others once it was moved from memory to the disk. */
-export const isSameLine = (a: string, b: string): boolean => withoutFile(a) === withoutFile(b);
-const withoutFile = (cursor: string): string => cursor.slice(cursor.indexOf(";b=") + 1);
+/**
+ * Compares two cursors without their leading file-specific fields, which change when journald moves a line from memory
+ * to disk.
+ */
+export const isSameLine = (a: string, b: string): boolean => stripFileFields(a) === stripFileFields(b);
+const stripFileFields = (cursor: string): string => cursor.slice(cursor.indexOf(";b=") + 1);
 
 export interface JournalStep {
   readonly direction: "older" | "newer";
-  /** Absent: from the newest line. */
+  /** The position to start from. Undefined starts at the newest line. */
   readonly from: string | undefined;
   readonly count: number;
 }
 
-/** The line of a cursor is printed too: `--after-cursor` passes over another one where that line is gone. */
+/**
+ * The output includes the line at the cursor, because `--after-cursor` skips a different line if that one no longer
+ * exists.
+ */
 export function journalArgv({ units, boot }: JournalSource, { direction, from, count }: JournalStep): string[] {
-  // Seconds since 1970: no zone and no locale to get wrong.
-  const start = (place: string): string =>
-    place.startsWith("@") ? `--since=@${(Number(place.slice(1)) / 1000).toFixed(3)}` : `--cursor=${place}`;
-  // What follows a line of this boot is wanted also when the node has booted since.
+  // Unix seconds avoid time zone and locale mistakes.
+  const start = (position: string): string =>
+    position.startsWith("@") ? `--since=@${(Number(position.slice(1)) / 1000).toFixed(3)}` : `--cursor=${position}`;
+  // When reading forward from a cursor in the current boot, later lines are wanted even if the node has rebooted since.
   const isAnyBoot = boot === undefined || (boot === 0 && direction === "newer" && CURSOR.test(from ?? ""));
   return [
     "journalctl",
     "--no-pager",
     "--output=json",
     `--output-fields=${JOURNAL_FIELDS.join(",")}`,
-    // Not `--dmesg`, which knows one boot only.
+    // `--dmesg` is not used, because it covers only one boot.
     ...(units === KERNEL ? ["_TRANSPORT=kernel"] : units.map((unit) => `--unit=${unit}`)),
     ...(isAnyBoot ? [] : [`--boot=${boot}`]),
     ...(direction === "older" ? ["--reverse", `--lines=${count}`] : [`--lines=+${count}`]),

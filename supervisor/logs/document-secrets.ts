@@ -1,4 +1,7 @@
-/** What of a document must not be shown, and the files that it names for its secrets. The document may be wrong. Pure. */
+/**
+ * Finds the secret values in a document and the secret files that it references. The document does not have to be
+ * valid.
+ */
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import { readManifest } from "../../config/manifest.ts";
 import { getAt } from "../../config/path.ts";
@@ -6,75 +9,80 @@ import { redactPlain } from "../../config/redact.ts";
 import { secretsIn } from "../../k0s/secret-like.ts";
 
 export interface DocumentSecrets {
-  /** Its secret fields, the data of its Secrets, and add-on values and patches whose key says that they are one. */
+  /**
+   * The secret fields, the data of Kubernetes Secrets, and add-on values and patches whose key name suggests a secret.
+   */
   readonly secrets: readonly string[];
-  /** The other texts of add-on values and patches: any of them may be one. */
+  /** All other strings in add-on values and patches, because any of them could be a secret. */
   readonly doubtful: readonly string[];
   readonly files: readonly string[];
 }
 
-/** Shorter values are words like `true`, `admin` or `Always`, which a log is full of. */
-const SHORTEST_NAMED = 6;
-const SHORTEST_DOUBTFUL = 8;
+/** Shorter values are common words such as `true`, `admin` or `Always`, which appear all over a log. */
+const MIN_NAMED_SECRET_LENGTH = 6;
+const MIN_POSSIBLE_SECRET_LENGTH = 8;
 
 export const rawDocument = (text: string): unknown => parseDocument(text, { nowMs: ANY_TIME }).raw;
 
 export function documentSecrets(text: string): DocumentSecrets {
   const raw = rawDocument(text);
   const fields: unknown[] = [];
-  const free: unknown[] = [];
-  const without = redactPlain(raw, { mark: (_, value) => void fields.push(value) });
-  redactPlain(without, { isForReaders: true, mark: (_, value) => void free.push(value) });
-  const values = free.filter((value) => typeof value !== "string");
-  const data = [...values, ...free.filter((value) => typeof value === "string").flatMap(objectsOf)];
-  const sources = sourcesIn(raw);
-  const named = [...textsIn(data), ...data.flatMap(dataOfSecret)];
+  const freeFormValues: unknown[] = [];
+  const withoutSecretFields = redactPlain(raw, { mark: (_, value) => void fields.push(value) });
+  redactPlain(withoutSecretFields, { isForReaders: true, mark: (_, value) => void freeFormValues.push(value) });
+  const values = freeFormValues.filter((value) => typeof value !== "string");
+  const data = [
+    ...values,
+    ...freeFormValues.filter((value) => typeof value === "string").flatMap(parseManifestObjects),
+  ];
+  const sources = findSecretSources(raw);
+  const named = [...secretStringsIn(data), ...data.flatMap(findKubernetesSecretData)];
   return {
     secrets: [
-      ...textsIn(fields, true),
-      ...named.filter(({ length }) => length >= SHORTEST_NAMED),
-      ...textsAt(sources, "url").flatMap(secretsOfUrl),
+      ...secretStringsIn(fields, true),
+      ...named.filter(({ length }) => length >= MIN_NAMED_SECRET_LENGTH),
+      ...stringsAtKey(sources, "url").flatMap(secretsOfUrl),
     ],
-    doubtful: textsIn(values, true).filter(({ length }) => length >= SHORTEST_DOUBTFUL),
-    files: [...textsAt(sources, "file"), ...textsAt(sources, "authFile")],
+    doubtful: secretStringsIn(values, true).filter(({ length }) => length >= MIN_POSSIBLE_SECRET_LENGTH),
+    files: [...stringsAtKey(sources, "file"), ...stringsAtKey(sources, "authFile")],
   };
 }
 
-const textsIn = (data: unknown, isAll = false): readonly string[] =>
+const secretStringsIn = (data: unknown, isAll = false): readonly string[] =>
   [...secretsIn("", data, isAll).values()].map((secret) => secret.reveal());
 
-const textsAt = (objects: readonly unknown[], key: string): readonly string[] =>
+const stringsAtKey = (objects: readonly unknown[], key: string): readonly string[] =>
   objects.map((object) => getAt(object, [key])).filter((value) => typeof value === "string");
 
-/** A file that is no YAML is taken for a secret as a whole, and so line by line. */
-function objectsOf(content: string): readonly unknown[] {
+/** A file that is not YAML is treated as one secret, so each of its lines is masked too. */
+function parseManifestObjects(content: string): readonly unknown[] {
   const manifest = readManifest(content);
   return manifest.kind === "objects" ? manifest.objects : [{ secret: content }];
 }
 
-function dataOfSecret(object: unknown): readonly string[] {
+function findKubernetesSecretData(object: unknown): readonly string[] {
   if (typeof object !== "object" || object === null) return [];
-  // A List, or the objects that a chart takes among its values.
-  if (getAt(object, ["kind"]) !== "Secret") return Object.values(object).flatMap(dataOfSecret);
-  const encoded = textsIn(getAt(object, ["data"]), true);
+  // Secrets can be nested in a List or in a chart's values.
+  if (getAt(object, ["kind"]) !== "Secret") return Object.values(object).flatMap(findKubernetesSecretData);
+  const encoded = secretStringsIn(getAt(object, ["data"]), true);
   const decoded = encoded.map((text) => Buffer.from(text, "base64").toString());
-  return [...encoded, ...decoded, ...textsIn(getAt(object, ["stringData"]), true)];
+  return [...encoded, ...decoded, ...secretStringsIn(getAt(object, ["stringData"]), true)];
 }
 
-/** Each `KEYFrom`. The operator CA is public. */
-function sourcesIn(value: unknown): readonly unknown[] {
+/** Collects every `KEYFrom` source. The operator CA is public, so only its URL and auth file count. */
+function findSecretSources(value: unknown): readonly unknown[] {
   if (typeof value !== "object" || value === null) return [];
   return Object.entries(value).flatMap(([key, inner]: [string, unknown]) => {
     if (key === "operatorCAFrom") return [{ authFile: getAt(inner, ["authFile"]), url: getAt(inner, ["url"]) }];
     if (key === "values" || key === "patch") return [];
-    return key.endsWith("From") ? [inner] : sourcesIn(inner);
+    return key.endsWith("From") ? [inner] : findSecretSources(inner);
   });
 }
 
-/** Its password and the values of its query. */
+/** Returns the password and the query values of a URL. */
 export function secretsOfUrl(text: string): readonly string[] {
   const url = URL.parse(text);
   if (url === null) return [];
   const password = new URLSearchParams(`=${url.password.replaceAll("+", "%2B")}`).get("") ?? "";
-  return [password, ...[...url.searchParams.values()].filter(({ length }) => length >= SHORTEST_DOUBTFUL)];
+  return [password, ...[...url.searchParams.values()].filter(({ length }) => length >= MIN_POSSIBLE_SECRET_LENGTH)];
 }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { maskOf } from "./mask.ts";
 
-const unknown = maskOf([]);
+const maskByPattern = maskOf([]);
 
 test.each([
   [
@@ -32,9 +32,7 @@ test.each([
   ["-----BEGIN EC PRIVATE KEY-----\nMHcCAQ\n-----END", "-----BEGIN EC PRIVATE KEY-----<secret>-----END"],
   ["Ab0+".repeat(16), "<secret>"],
   [`key ${Array.from({ length: 8 }, () => "cbdefghi").join("-")}`, "key <secret>"],
-])("what looks like a secret is masked although nobody knows it: %s", (text, masked) =>
-  expect(unknown(text)).toBe(masked),
-);
+])("masks text that matches a secret pattern: %s", (text, masked) => expect(maskByPattern(text)).toBe(masked));
 
 test.each([
   'MountVolume.SetUp failed for volume "certs" : secret "webhook-cert" not found',
@@ -43,13 +41,13 @@ test.each([
   "event web123.17a8b3c4d5e6f7a8 of https://example.net/a@sha256:00",
   "0123456789abcdef".repeat(4),
   "corium.config.sha256=00 password: <secret:proxy.password>",
-])("an ordinary line stays: %s", (text) => expect(unknown(text)).toBe(text));
+])("leaves an ordinary line unchanged: %s", (text) => expect(maskByPattern(text)).toBe(text));
 
-test("secrets that overlap leave nothing of either", () => {
+test("masks overlapping secrets completely", () => {
   expect(maskOf(["abcdef", "defghi", "bcde"])("1abcdefghi2abcdef")).toBe("1<secret>2<secret>");
 });
 
-test("a known secret is found in the base64 of any text around it", () => {
+test("masks a known secret inside the base64 of any surrounding text", () => {
   const secret = fc.string({ unit: "grapheme", minLength: 7 }).map((text) => `<${text}>`);
   fc.assert(
     fc.property(
@@ -60,7 +58,7 @@ test("a known secret is found in the base64 of any text around it", () => {
       (before, known, after, form) => {
         const masked = maskOf([known])(Buffer.from(before + known + after).toString(form));
         const others = Math.ceil((Buffer.byteLength(before + after) * 4) / 3);
-        // A character at each edge is shared with the neighbours, and two may be padding.
+        // One character at each edge is shared with the neighboring text, and two may be padding.
         expect(masked.replace("<secret>", "").length).toBeLessThanOrEqual(others + 4);
       },
     ),

@@ -5,13 +5,13 @@ import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { secretMasker } from "./node-secrets.ts";
 
-const [OWN, NAMED] = ["/etc/corium/secrets/vrrp", "/srv/away/token"];
+const [OWN_SECRET_FILE, REFERENCED_SECRET_FILE] = ["/etc/corium/secrets/vrrp", "/srv/away/token"];
 
-/** `before` comes before each read of a file. */
+/** Creates a masker whose host calls `before` ahead of each file read. */
 function masker(before: (path: string) => Promise<unknown> | undefined) {
   const host = fakeHost();
-  host.put(OWN, "hunter-2-x\n");
-  host.put(nodePaths().config, `role: worker\njoin: { tokenFrom: { file: ${NAMED} } }\n`);
+  host.put(OWN_SECRET_FILE, "hunter-2-x\n");
+  host.put(nodePaths().config, `role: worker\njoin: { tokenFrom: { file: ${REFERENCED_SECRET_FILE} } }\n`);
   const read: Files["read"] = async (path, options) => {
     await before(path);
     return host.files.read(path, options);
@@ -19,14 +19,14 @@ function masker(before: (path: string) => Promise<unknown> | undefined) {
   return secretMasker({ host: { ...host, files: { ...host.files, read } }, paths: nodePaths(), state: memoryState() });
 }
 
-test("a node that was slow to read its own secret showed it", async () => {
-  const mask = await masker((path) => (path === OWN ? Bun.sleep(2_200) : undefined))();
+test("masks the node's own secret even if reading it is slow", async () => {
+  const mask = await masker((path) => (path === OWN_SECRET_FILE ? Bun.sleep(2_200) : undefined))();
   expect(mask("tried hunter-2-x")).toBe("tried <secret>");
 });
 
-test("a named file on a disk that hangs took one more thread with each page of a log", async () => {
+test("reads a referenced file on a hung disk only once across log pages", async () => {
   let reads = 0;
-  const look = masker((path) => (path === NAMED ? new Promise(() => (reads += 1)) : undefined));
-  const masks = await Promise.all([look(), look(), look()]);
+  const loadMask = masker((path) => (path === REFERENCED_SECRET_FILE ? new Promise(() => (reads += 1)) : undefined));
+  const masks = await Promise.all([loadMask(), loadMask(), loadMask()]);
   expect([reads, masks[2]("tried hunter-2-x")]).toEqual([1, "tried <secret>"]);
 });

@@ -1,4 +1,4 @@
-/** Every secret that this node knows of, gathered so that it can be kept out of what the node shows. */
+/** Collects every secret that this node knows, so that they can be masked in the node's output. */
 import { readRecords } from "../../apply/undo/undo.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
 import { MAX_SECRET_BYTES, SECRETS_FOLDER } from "../../config/secret-files.ts";
@@ -24,21 +24,25 @@ export interface SecretPorts {
   readonly state: Pick<State, "documents">;
 }
 
-/** A document may name a file on a disk that hangs. The node's own files are waited for, or a busy node would show what they hold. */
-const FILE_MS = 2_000;
-const DOCUMENT_BYTES = 4 * 1024 * 1024;
+/**
+ * A document may reference a file on a hung disk, so such reads time out. Reads of the node's own files never do, or a
+ * busy node would leak their contents.
+ */
+const REFERENCED_FILE_TIMEOUT_MS = 2_000;
+const MAX_DOCUMENT_BYTES = 4 * 1024 * 1024;
 
 /**
- * Each call looks anew; documents are parsed once, and a secret that was seen stays masked when it is replaced.
- * `isWary`: also all that only may be a secret, which costs a log some of its words.
+ * Returns a function that collects the node's secrets again on each call and builds a mask. Each document is parsed
+ * once, and a secret stays masked after it has been replaced. With `isWary`, values that only might be secrets are
+ * masked too, which hides some ordinary words in logs.
  */
 export function secretMasker(ports: SecretPorts, { isWary = false } = {}): () => Promise<Mask> {
   const parsed = new Map<string, DocumentSecrets>();
   const known = new Set<string>();
-  const readNamed = namedReader(ports);
+  const readReferenced = createReferencedFileReader(ports);
   let mask: Mask | undefined;
   return async () => {
-    const documents = (await documentTexts(ports)).map((text) => {
+    const documents = (await readDocumentTexts(ports)).map((text) => {
       const sha256 = sha256Of(text);
       const found = parsed.get(sha256) ?? documentSecrets(text);
       parsed.set(sha256, found);
@@ -46,51 +50,59 @@ export function secretMasker(ports: SecretPorts, { isWary = false } = {}): () =>
     });
     const found = [
       ...documents.flatMap(({ secrets, doubtful }) => (isWary ? [...secrets, ...doubtful] : secrets)),
-      ...(await inFiles(ports, new Set(documents.flatMap(({ files }) => files)), readNamed)),
-      ...(await inRendered(ports)),
-      ...(await ofBoot(ports, isWary)),
+      ...(await readSecretFiles(ports, new Set(documents.flatMap(({ files }) => files)), readReferenced)),
+      ...(await readRenderedSecrets(ports)),
+      ...(await readBootSecrets(ports, isWary)),
     ];
     const before = known.size;
     for (const secret of found) known.add(secret);
-    if (mask === undefined || known.size > before) mask = maskOf([...known].flatMap(withBearer));
+    if (mask === undefined || known.size > before) mask = maskOf([...known].flatMap(expandJoinToken));
     return mask;
   };
 }
 
-/** A join token is known to the cluster by what is inside. */
-function withBearer(secret: string): readonly string[] {
+/** Also returns the bearer token inside a join token, because that is the value the cluster sees. */
+function expandJoinToken(secret: string): readonly string[] {
   const bearer = secret.startsWith("H4sI") ? readJoinToken(secret)?.bearer.reveal() : undefined;
   return bearer === undefined ? [secret] : [secret, secret.replace(/\s+/g, ""), bearer.slice(bearer.indexOf(".") + 1)];
 }
 
-async function bytesOf({ host }: SecretPorts, path: string, maxBytes: number): Promise<Buffer> {
+async function readBytesOrEmpty({ host }: SecretPorts, path: string, maxBytes: number): Promise<Buffer> {
   const read = await host.files.read(path, { maxBytes });
   return Buffer.from(read.ok ? read.value : []);
 }
 
-type ReadNamed = (path: string) => Promise<Buffer>;
+type ReferencedFileReader = (path: string) => Promise<Buffer>;
 
-/** A read that hangs keeps one of the threads that all files share, so no second one is begun beside it. */
-function namedReader(ports: SecretPorts): ReadNamed {
-  const underWay = new Map<string, Promise<Buffer>>();
-  const begin = (path: string) => bytesOf(ports, path, MAX_SECRET_BYTES).finally(() => underWay.delete(path));
-  return (path) => withDeadline(underWay.getOrInsertComputed(path, begin), FILE_MS, Buffer.alloc(0));
+/**
+ * Concurrent reads of one path share a single read, because a hung read blocks one of the threads that all file I/O
+ * shares.
+ */
+function createReferencedFileReader(ports: SecretPorts): ReferencedFileReader {
+  const pendingReads = new Map<string, Promise<Buffer>>();
+  const startRead = (path: string) =>
+    readBytesOrEmpty(ports, path, MAX_SECRET_BYTES).finally(() => pendingReads.delete(path));
+  return (path) =>
+    withDeadline(pendingReads.getOrInsertComputed(path, startRead), REFERENCED_FILE_TIMEOUT_MS, Buffer.alloc(0));
 }
 
-const textOf = async (ports: SecretPorts, path: string): Promise<string> =>
-  (await bytesOf(ports, path, DOCUMENT_BYTES)).toString();
+const readTextOrEmpty = async (ports: SecretPorts, path: string): Promise<string> =>
+  (await readBytesOrEmpty(ports, path, MAX_DOCUMENT_BYTES)).toString();
 
-async function namesIn({ host }: SecretPorts, folder: string): Promise<readonly string[]> {
-  const names = await host.files.list(folder);
+async function listDirectoryOrEmpty({ host }: SecretPorts, directory: string): Promise<readonly string[]> {
+  const names = await host.files.list(directory);
   return names.ok ? names.value : [];
 }
 
-/** The earlier ones too, since the journal is older than the last apply, and one that waits to be confirmed. */
-async function documentTexts(ports: SecretPorts): Promise<readonly string[]> {
+/**
+ * Includes earlier documents, because the journal goes back before the last apply, and any document that awaits
+ * confirmation.
+ */
+async function readDocumentTexts(ports: SecretPorts): Promise<readonly string[]> {
   const { host, paths } = ports;
   const records = await readRecords(host, paths.stateDir);
   const own = [
-    ...(await Promise.all([paths.config, paths.bakedConfig].map((path) => textOf(ports, path)))),
+    ...(await Promise.all([paths.config, paths.bakedConfig].map((path) => readTextOrEmpty(ports, path)))),
     ...(records.ok ? records.value : []).flatMap(({ awaited }) => (awaited === undefined ? [] : [awaited.text])),
   ];
   try {
@@ -101,42 +113,46 @@ async function documentTexts(ports: SecretPorts): Promise<readonly string[]> {
   }
 }
 
-/** Files that are nothing but a secret. One that is no text can be printed only as base64 or in hex. */
-async function inFiles(
+/** Reads the files whose whole content is a secret. Binary content can appear in a log only as base64 or hex. */
+async function readSecretFiles(
   ports: SecretPorts,
-  named: ReadonlySet<string>,
-  readNamed: ReadNamed,
+  referencedPaths: ReadonlySet<string>,
+  readReferenced: ReferencedFileReader,
 ): Promise<readonly string[]> {
   const own = new Set([K0S_JOIN_TOKEN]);
-  for (const folder of [SECRETS_FOLDER, keyFolder.path, KEY_FOLDER]) {
-    for (const name of await namesIn(ports, folder)) own.add(`${folder}/${name}`);
+  for (const directory of [SECRETS_FOLDER, keyFolder.path, KEY_FOLDER]) {
+    for (const name of await listDirectoryOrEmpty(ports, directory)) own.add(`${directory}/${name}`);
   }
   const contents = await Promise.all(
-    [...own.union(named)].map((path) => (own.has(path) ? bytesOf(ports, path, MAX_SECRET_BYTES) : readNamed(path))),
+    [...own.union(referencedPaths)].map((path) =>
+      own.has(path) ? readBytesOrEmpty(ports, path, MAX_SECRET_BYTES) : readReferenced(path),
+    ),
   );
   return contents.flatMap((bytes) =>
     bytes.toString().includes("\ufffd") ? [bytes.toString("base64"), bytes.toString("hex")] : [bytes.toString()],
   );
 }
 
-/** What came from a URL is nowhere else on the node. */
-async function inRendered(ports: SecretPorts): Promise<readonly string[]> {
-  const logins = [PROXY_FILE, ...(await namesIn(ports, REGISTRIES_FOLDER)).map(hostsFile)];
-  const passwords = await Promise.all(logins.map(async (path) => storedPassword(path, await textOf(ports, path))));
-  const vrrp = parseJson(/\bauthPass: (".*")/.exec(await textOf(ports, K0S_CONFIG))?.[1] ?? "");
+/** Reads secrets from rendered config files, because a secret fetched from a URL is stored nowhere else on the node. */
+async function readRenderedSecrets(ports: SecretPorts): Promise<readonly string[]> {
+  const logins = [PROXY_FILE, ...(await listDirectoryOrEmpty(ports, REGISTRIES_FOLDER)).map(hostsFile)];
+  const passwords = await Promise.all(
+    logins.map(async (path) => storedPassword(path, await readTextOrEmpty(ports, path))),
+  );
+  const vrrp = parseJson(/\bauthPass: (".*")/.exec(await readTextOrEmpty(ports, K0S_CONFIG))?.[1] ?? "");
   return [...passwords, vrrp].filter((secret) => typeof secret === "string");
 }
 
-/** The claim code, and what the kernel's command line has. */
-async function ofBoot(ports: SecretPorts, isWary: boolean): Promise<readonly string[]> {
-  const enrolment = (parseJson(await textOf(ports, ports.paths.enrolment)) ?? {}) as Record<string, unknown>;
+/** Reads the claim code and the secrets on the kernel command line. */
+async function readBootSecrets(ports: SecretPorts, isWary: boolean): Promise<readonly string[]> {
+  const enrolment = (parseJson(await readTextOrEmpty(ports, ports.paths.enrolment)) ?? {}) as Record<string, unknown>;
   const codes = [enrolment["code"], enrolment["hiddenCode"]]
     .filter((code) => typeof code === "string")
     .map((code) => code.replace("-", ""))
     .flatMap((code) => [code, `${code.slice(0, 4)}-${code.slice(4)}`]);
-  const given = parseCmdline(await textOf(ports, "/proc/cmdline")).flatMap(({ name, value = "" }) => [
+  const cmdlineSecrets = parseCmdline(await readTextOrEmpty(ports, "/proc/cmdline")).flatMap(({ name, value = "" }) => [
     ...(SECRET_LIKE.test(name) ? [value] : secretsOfUrl(value)),
     ...(isWary && name === "corium.config" ? [URL.parse(value)?.pathname ?? ""] : []),
   ]);
-  return [...codes, ...given];
+  return [...codes, ...cmdlineSecrets];
 }

@@ -1,4 +1,4 @@
-/** What `journalctl --output=json` prints, as lines. Pure. */
+/** Parses the output of `journalctl --output=json` into log lines. */
 import type { LogLine } from "../../api/wire.ts";
 import { foldLine, type Level } from "../../k0s/fold-line.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -12,17 +12,17 @@ export interface JournalLine extends LogLine {
 
 type Entry = Readonly<Record<string, unknown>>;
 
-/** A line that the limit of the output has cut is left out. */
+/** Skips a line that the output size limit has truncated. */
 export function parseJournal(text: string): readonly JournalLine[] {
   return text.split("\n").flatMap((line) => {
     const entry = line === "" ? undefined : parseJson(line);
-    return typeof entry === "object" && entry !== null ? [lineOf(entry as Entry)] : [];
+    return typeof entry === "object" && entry !== null ? [toJournalLine(entry as Entry)] : [];
   });
 }
 
 /**
- * Gives each line that continues a message the level of the message's first line. `lines` are oldest first. `isComplete` is false
- * if a message began before them.
+ * Gives each continuation line the level of its message's first line. `lines` must be oldest first. `isComplete` is
+ * false if a message started before the first line.
  */
 export function inheritLevels(lines: readonly JournalLine[]): { lines: readonly JournalLine[]; isComplete: boolean } {
   const levels = new Map<string, Level>();
@@ -38,29 +38,35 @@ export function inheritLevels(lines: readonly JournalLine[]): { lines: readonly 
   return { lines: inherited, isComplete };
 }
 
-function lineOf(entry: Entry): JournalLine {
-  // What systemd says about a unit has the unit in UNIT, what the unit says in _SYSTEMD_UNIT.
-  const named = textOf(entry["UNIT"]) ?? textOf(entry["_SYSTEMD_UNIT"]) ?? textOf(entry["SYSLOG_IDENTIFIER"]);
+function toJournalLine(entry: Entry): JournalLine {
+  // systemd's messages about a unit name it in UNIT. The unit's own output names it in _SYSTEMD_UNIT.
+  const unitName =
+    stringOrUndefined(entry["UNIT"]) ??
+    stringOrUndefined(entry["_SYSTEMD_UNIT"]) ??
+    stringOrUndefined(entry["SYSLOG_IDENTIFIER"]);
   const line = {
     at: new Date(Math.floor(Number(entry["__REALTIME_TIMESTAMP"] ?? 0) / 1000)).toISOString(),
-    unit: entry["_TRANSPORT"] === KERNEL ? KERNEL : (named ?? ""),
-    message: messageOf(entry["MESSAGE"]),
+    unit: entry["_TRANSPORT"] === KERNEL ? KERNEL : (unitName ?? ""),
+    message: decodeMessage(entry["MESSAGE"]),
   };
-  const cursor = textOf(entry["__CURSOR"]);
-  const level = foldLine(line).level ?? levelOf(Number(entry["PRIORITY"] ?? 6));
+  const cursor = stringOrUndefined(entry["__CURSOR"]);
+  const level = foldLine(line).level ?? levelFromPriority(Number(entry["PRIORITY"] ?? 6));
   return { ...line, level, ...(cursor !== undefined && { cursor }) };
 }
 
-/** The priorities of syslog(3). */
-function levelOf(priority: number): Level {
+/** Maps a syslog(3) priority to a log level. */
+function levelFromPriority(priority: number): Level {
   if (priority <= 4) return priority === 4 ? "warning" : "error";
   return priority === 7 ? "debug" : "info";
 }
 
-/** A MESSAGE that is not UTF-8 comes as an array of bytes, one that was left out as null (journalctl(1), json). */
-function messageOf(message: unknown): string {
+/**
+ * journalctl encodes a non-UTF-8 MESSAGE as a byte array, and an omitted one as null (see the json format in
+ * journalctl(1)).
+ */
+function decodeMessage(message: unknown): string {
   if (Array.isArray(message)) return Buffer.from(message).toString("utf8");
-  return message === null ? "(a line that is too long to be shown)" : (textOf(message) ?? "");
+  return message === null ? "(a line that is too long to be shown)" : (stringOrUndefined(message) ?? "");
 }
 
-const textOf = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);
+const stringOrUndefined = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);

@@ -11,21 +11,21 @@ import { readDocument } from "../first-boot/obtain-document.ts";
 import { validateCommand } from "./offline.main.ts";
 import { renderCommand } from "./render.main.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "corium-check-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "corium-check-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const nowMs = Date.UTC(2027, 0, 1);
 const check = (text: string): readonly Finding[] => checkDocument(text, { file: "n.yaml", nowMs }).findings;
 
-test("a warning about a map that is not there at all has a place too: where the document begins", () => {
+test("places a warning about an absent map at the start of the document", () => {
   const joining = "role: controller\njoin: { tokenFrom: { url: 'https://x' } }\n";
   expect(check(joining)).toMatchObject([{ code: "no-balancer", path: "cluster.endpoint", line: 1, column: 1 }]);
 });
 
-describe("a version that the release's lock does not list", () => {
+describe("a k0s version that is not in the release's lock file", () => {
   const text = "role: single\nkubernetes:\n  version: v1.2.3+k0s.0\n";
 
-  test("is a warning on a workstation, a listed one is none", () => {
+  test("produces a warning offline, while a listed version does not", () => {
     expect(check(text)).toMatchObject([
       { severity: "warning", code: "unlisted-version", path: "kubernetes.version", line: 3, column: 12 },
     ]);
@@ -33,29 +33,33 @@ describe("a version that the release's lock does not list", () => {
     expect(check(`role: single\nkubernetes: {version: ${k0sLock.default}}\n`)).toEqual([]);
   });
 
-  const onNode = (origin: string): readonly string[] => {
-    const said: string[] = [];
-    const reporter = { say: () => {}, warn: (message: string) => said.push(message), flush: () => Promise.resolve() };
+  const warningsOnNode = (origin: string): readonly string[] => {
+    const warnings: string[] = [];
+    const reporter = {
+      say: () => {},
+      warn: (message: string) => warnings.push(message),
+      flush: () => Promise.resolve(),
+    };
     const found = { kind: "found", origin, sha256: "", pinned: false, notes: [] } as const;
     const read = readDocument(
       { host: fakeHost({ nowMs }), reporter },
       { ...found, text: `users: [{name: ops}]\ncorium:\n  ${text.replaceAll("\n", "\n  ").trimEnd()}\n` },
     );
     expect(read.ok).toBe(true);
-    return said.map((line) => line.split(": ").slice(0, 3).join(" "));
+    return warnings.map((line) => line.split(": ").slice(0, 3).join(" "));
   };
 
-  test("is the same warning on the node, and so are keys that only cloud-init would carry out", () => {
-    expect(onNode("/x/user-data")).toEqual([
+  test("produces the same warning on the node, along with one for keys that only cloud-init handles", () => {
+    expect(warningsOnNode("/x/user-data")).toEqual([
       "/x/user-data:1:1 warning beside corium",
       "/x/user-data:5:14 warning kubernetes.version",
     ]);
-    expect(onNode(CLOUD_INIT_MERGED)).toEqual([`${CLOUD_INIT_MERGED}:5:14 warning kubernetes.version`]);
+    expect(warningsOnNode(CLOUD_INIT_MERGED)).toEqual([`${CLOUD_INIT_MERGED}:5:14 warning kubernetes.version`]);
   });
 });
 
 describe("a patch that k0s would drop or refuse", () => {
-  test("a misspelt key is a warning where it stands, with the nearest one", () => {
+  test("warns at the position of a misspelled key and suggests the closest match", () => {
     const text = "role: single\nk0s:\n  patch:\n    spec:\n      telemetry: {enabld: true}\n      apu: {port: 7000}\n";
     expect(check(text)).toMatchObject([
       {
@@ -69,7 +73,7 @@ describe("a patch that k0s would drop or refuse", () => {
     ]);
   });
 
-  test("what is missing is said at its map; the address that only the node knows is not missing", () => {
+  test("reports a missing field at its parent map, but not an address that only the node knows", () => {
     const ha = "ha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: abc, unicastPeers: [192.0.2.3]}\n";
     expect(check(`role: controller\ncluster: {endpoint: 192.0.2.9}\n${ha}`)).toEqual([]);
     const text = "role: single\nk0s: {patch: {spec: {extensions: {helm: {charts: [{name: a}]}}}}}\n";
@@ -78,11 +82,11 @@ describe("a patch that k0s would drop or refuse", () => {
     expect(findings.map(({ line }) => line)).toEqual(findings.map(() => 2));
   });
 
-  /** Each way to look at a document says the same of it, as `LINE:COLUMN: PATH`. */
-  async function bothSay(text: string): Promise<readonly string[]> {
-    const file = join(folder, "n.yaml");
+  /** Checks that `validate` and `render` print the same warnings, and returns them as `LINE:COLUMN: PATH`. */
+  async function reportedWarnings(text: string): Promise<readonly string[]> {
+    const file = join(directory, "n.yaml");
     writeFileSync(file, text);
-    const said = { validate: "", render: "" };
+    const output = { validate: "", render: "" };
     const io = {
       readStdin: async () => "",
       env: {},
@@ -90,48 +94,58 @@ describe("a patch that k0s would drop or refuse", () => {
       columns: 80,
       signal: AbortSignal.timeout(60_000),
     };
-    await validateCommand([file], { ...io, out: (text) => void (said.validate += text), err: () => {} });
-    await renderCommand([file], { ...io, out: () => {}, err: (text) => void (said.render += text) });
-    const warnings = said.validate
+    await validateCommand([file], { ...io, out: (text) => void (output.validate += text), err: () => {} });
+    await renderCommand([file], { ...io, out: () => {}, err: (text) => void (output.render += text) });
+    const warnings = output.validate
       .split("\n")
       .filter((line) => !line.includes(": valid: "))
       .join("\n");
-    expect(said.render).toBe(warnings);
+    expect(output.render).toBe(warnings);
     return [...warnings.matchAll(/:(\d+:\d+): warning: (\S+):/g)].map(([, at, path]) => `${at}: ${path}`);
   }
 
   test.each([
     [
-      "a port of load balancing that nobody wrote",
+      "a load balancer port that is not set",
       "role: single\nk0s: {patch: {spec: {network: {nodeLocalLoadBalancing: {enabled: true}}}}}\n",
       ["2:32: k0s.patch.spec.network.nodeLocalLoadBalancing"],
     ],
     [
-      "the endpoint that load balancing does not go with",
+      "an endpoint that conflicts with node-local load balancing",
       "role: single\ncluster: {endpoint: a.b}\nk0s: {patch: {spec: {network: {nodeLocalLoadBalancing: {enabled: true, envoyProxy: {apiServerBindPort: 7444}}}}}}\n",
       ["2:11: cluster.endpoint"],
     ],
-    ["an endpoint that is no address", "role: single\ncluster: {endpoint: 0.0.0.0}\n", ["2:11: cluster.endpoint"]],
-    ["the same in IPv6", 'role: single\ncluster: {endpoint: "::"}\n', ["2:11: cluster.endpoint"]],
-    ["a patch before there is a role", "k0s: {patch: {spec: {apu: 1}}}\n", ["1:22: k0s.patch.spec.apu"]],
+    [
+      "the unspecified IPv4 address as endpoint",
+      "role: single\ncluster: {endpoint: 0.0.0.0}\n",
+      ["2:11: cluster.endpoint"],
+    ],
+    [
+      "the unspecified IPv6 address as endpoint",
+      'role: single\ncluster: {endpoint: "::"}\n',
+      ["2:11: cluster.endpoint"],
+    ],
+    ["a patch in a document without a role", "k0s: {patch: {spec: {apu: 1}}}\n", ["1:22: k0s.patch.spec.apu"]],
     [
       "an address that only the node knows",
       "role: controller\ncluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: abc, unicastPeers: [192.0.2.3]}\n",
       [],
     ],
     [
-      "the same where the patch writes the list itself",
+      "a VRRP instance in the patch without a source address",
       "role: single\nk0s: {patch: {spec: {network: {controlPlaneLoadBalancing: {enabled: true, type: Keepalived, keepalived: {vrrpInstances: [{virtualIPs: [192.0.2.9/24], authPass: a, unicastPeers: [192.0.2.3]}]}}}}}}\n",
       ["2:122: k0s.patch.spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances[0].unicastSourceIP"],
     ],
-  ])("%s: only one of validate and render said it", async (_, text, said) => expect(await bothSay(text)).toEqual(said));
+  ])("validate and render print the same warnings for %s", async (_, text, expected) =>
+    expect(await reportedWarnings(text)).toEqual(expected),
+  );
 
-  test("what is wrong is said in words, not as a combination", () => {
+  test("explains an invalid value in plain words", () => {
     const [finding] = check("role: single\ncluster: {endpoint: 0.0.0.0}\n");
     expect(finding?.message).toBe('is "0.0.0.0", which is no address to be reached at: k0s will refuse it');
   });
 
-  test("keys with dots are found", () => {
+  test("locates keys that contain dots", () => {
     const text = "role: single\nk0s:\n  patch:\n    spec:\n      'a.b': 1\n";
     expect(check(text)).toMatchObject([{ path: 'k0s.patch.spec["a.b"]', line: 5, column: 7 }]);
   });
@@ -142,6 +156,6 @@ test.each([
   ["{network: {}}", "network belongs directly below spec"],
   ["{spec: {network: {extensions: {}}}}", "extensions belongs directly below spec"],
   ["{nonsense: {}}", undefined],
-])("a block at the wrong level of the patch %s was an unknown key, without its place", (patch, hint) => {
+])("hints at the right level only for a known block misplaced in the patch %s", (patch, hint) => {
   expect(check(`role: single\nk0s: {patch: ${patch}}\n`).map((finding) => finding.hint)).toEqual([hint]);
 });

@@ -1,4 +1,4 @@
-/** All that can be said about a document without a node: what the parser finds, and what k0s would make of its patch. */
+/** Runs every check that needs no node: the parser's checks, and whether k0s would accept the document's patch. */
 import { capFindings } from "../../config/cap.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
@@ -15,23 +15,29 @@ export function checkDocument(
   const { document, positionOf } = parsed;
   if (document === undefined) return parsed;
   const { findings } = renderK0s({ document, addresses: addressesToRecord(document, undefined) });
-  const placed = findings.map((finding): Finding => ({ ...finding, ...placeOf(finding.path), file: options.file }));
+  const positioned = findings.map((finding): Finding => ({
+    ...finding,
+    ...findNearestPosition(finding.path),
+    file: options.file,
+  }));
   if (parsed.omitted > 0) return parsed;
-  return { ...parsed, ...capFindings([...parsed.findings, ...placed].toSorted(byPosition)) };
+  return { ...parsed, ...capFindings([...parsed.findings, ...positioned].toSorted(byPosition)) };
 
-  /** Where something is missing, the nearest map above it that is there stands for it: in the end the document's own. */
-  function placeOf(path: string): Position | undefined {
-    for (let at = path; at !== ""; at = parentOf(at)) {
+  /**
+   * For a missing field, returns the position of the nearest enclosing map that exists, or else of the document itself.
+   */
+  function findNearestPosition(path: string): Position | undefined {
+    for (let at = path; at !== ""; at = parentPath(at)) {
       const found = positionOf(at);
       if (found !== undefined) return found;
-      if (parentOf(at) === at) break;
+      if (parentPath(at) === at) break;
     }
     return positionOf("");
   }
 }
 
 /** `k0s.patch.spec["a.b"]` → `k0s.patch.spec`. */
-const parentOf = (path: string): string => path.replace(/(?:\.[^.[\]]+|\[(?:\d+|"(?:[^"\\]|\\.)*")\])$/, "");
+const parentPath = (path: string): string => path.replace(/(?:\.[^.[\]]+|\[(?:\d+|"(?:[^"\\]|\\.)*")\])$/, "");
 
 const byPosition = (a: Finding, b: Finding): number =>
   (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0);

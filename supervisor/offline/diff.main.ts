@@ -1,4 +1,6 @@
-/** `corium diff`: what the gate of a node in service would say of a changed document. Offline, changes nothing. */
+/**
+ * `corium diff` reports whether a node in service would accept a changed document. It runs offline and changes nothing.
+ */
 import type { FieldChange } from "../../api/wire.ts";
 import { diffDocuments, type DocumentDiff } from "../../apply/classify.ts";
 import { canonicalJson } from "../../apply/canonical.ts";
@@ -11,7 +13,7 @@ import { loadDocument, toProblem } from "./offline.main.ts";
 import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-const DIFF: OfflineSpec = {
+const DIFF_SPEC: OfflineSpec = {
   name: "diff",
   operands: "BASELINE PROPOSAL",
   summary:
@@ -20,7 +22,7 @@ const DIFF: OfflineSpec = {
   count: [2, 2],
 };
 
-const EXIT: Readonly<Record<DocumentDiff["result"], number>> = {
+const EXIT_CODES: Readonly<Record<DocumentDiff["result"], number>> = {
   unchanged: 0,
   reconcilable: 5,
   guarded: 5,
@@ -28,11 +30,12 @@ const EXIT: Readonly<Record<DocumentDiff["result"], number>> = {
 };
 
 export const diffCommand: Command = async (argv, io) => {
-  const given = readArguments(argv, io, DIFF);
-  if (typeof given === "number") return given;
-  const { positionals, output, flags } = given;
+  const args = readArguments(argv, io, DIFF_SPEC);
+  if (typeof args === "number") return args;
+  const { positionals, output, flags } = args;
   const [baselineFile = "", proposalFile = ""] = positionals;
-  // Both are read as a node reads them: what it runs already is no reason to refuse.
+  // Both documents are parsed the way a node parses them: a problem that is already in the running document is no
+  // reason to refuse.
   const before = await loadDocument(baselineFile, io, (text, { file }) =>
     checkDocument(text, { file, nowMs: ANY_TIME }),
   );
@@ -45,18 +48,19 @@ export const diffCommand: Command = async (argv, io) => {
   const [baseline, proposal] = [before.document, after.document];
   if (baseline === undefined || proposal === undefined) {
     const errors = [...before.findings, ...after.findings].filter(({ severity }) => severity === "error");
-    if (output !== "text") io.out(showData(invalidData(errors), output));
-    return EXIT.refused;
+    if (output !== "text") io.out(showData(invalidDocumentToJson(errors), output));
+    return EXIT_CODES.refused;
   }
-  // There is no node whose key could be taken. Both documents together are what a reader of the output lacks.
+  // Offline there is no node key for fingerprinting secrets. The key is derived from both documents, which a reader of
+  // the output does not have.
   const fingerprintKey = sha256Of(canonicalJson([baseline, proposal]));
   const diff = diffDocuments(baseline, proposal, { fingerprintKey, ownPatch: flags.has("own-patch") });
   io.out(output === "text" ? diffText(diff) : showData(diffData(diff), output));
-  return EXIT[diff.result];
+  return EXIT_CODES[diff.result];
 };
 
-/** A side that does not have the field is null. */
-const shownField = ({ path, class: fieldClass, old, new: next }: FieldChange): object => ({
+/** A value is null if that document does not have the field. */
+const fieldToJson = ({ path, class: fieldClass, old, new: next }: FieldChange): object => ({
   path,
   class: fieldClass,
   old: old ?? null,
@@ -67,24 +71,24 @@ export function diffData({ result, reason, fields, removed, restarts }: Document
   return {
     result,
     ...(reason === undefined ? {} : { reason }),
-    fields: fields.map(shownField),
+    fields: fields.map(fieldToJson),
     removed,
     restarts,
   };
 }
 
-/** A document that is not valid is compared with nothing; its problems say why, each with its file. */
-function invalidData(errors: readonly Finding[]): object {
+/** An invalid document is not compared. The result lists its problems instead, each with its file. */
+function invalidDocumentToJson(errors: readonly Finding[]): object {
   const problems = errors.map((finding) => ({ file: finding.file, ...toProblem(finding) }));
   return { result: "refused", reason: "invalid", fields: [], removed: [], restarts: [], problems };
 }
 
-const shownValue = (value: unknown): string => (value === undefined ? "(not given)" : JSON.stringify(value));
+const formatValue = (value: unknown): string => (value === undefined ? "(not given)" : JSON.stringify(value));
 
 export function diffText({ result, reason, fields, removed, overrides, restarts }: DocumentDiff): string {
   const lines: string[] = [result];
   for (const { path, class: fieldClass, old, new: next, hint } of fields) {
-    lines.push(`  ${fieldClass}: ${path}: ${shownValue(old)} -> ${shownValue(next)}`);
+    lines.push(`  ${fieldClass}: ${path}: ${formatValue(old)} -> ${formatValue(next)}`);
     if (hint !== undefined) lines.push(`    hint: ${hint}`);
   }
   for (const { name, path, hint } of removed) lines.push(`  removed: ${name} (${path})`, `    hint: ${hint}`);

@@ -1,11 +1,11 @@
-/** What `corium explain` prints: at most 80 columns, since it is read on serial consoles. Pure. */
+/** Formats the output of `corium explain` within 80 columns, because it is read on serial consoles. */
 import { stringify } from "yaml";
 import type { FieldClass } from "../../api/wire.ts";
 import type { Explanation } from "../../config/explain.ts";
 
 const COLUMNS = 80;
 
-/** What `cctl apply` does with a change of the field on a node in service. */
+/** Describes, for each field class, what `cctl apply` does when such a field changes on a node in service. */
 export const CLASS_MEANING: Readonly<Record<FieldClass, string>> = {
   safe: "a change is applied",
   host: "a change is applied; it touches this machine only",
@@ -22,13 +22,13 @@ export function explainText(field: Explanation): string {
   if (field.isSecret) rows.push(["secret", "never shown: not in errors, logs, status or rendered files"]);
   if (field.class !== undefined) rows.push(["in service", `${field.class}: ${CLASS_MEANING[field.class]}`]);
   rows.push(["since", field.since]);
-  const lines = [field.pattern, ...wrap(field.description, 2), "", ...table(rows)];
-  lines.push("", ...examples(field));
-  if (field.fields.length > 0) lines.push("", ...below(field));
+  const lines = [field.pattern, ...wrap(field.description, 2), "", ...formatTable(rows)];
+  lines.push("", ...formatExamples(field));
+  if (field.fields.length > 0) lines.push("", ...formatChildFields(field));
   return `${lines.join("\n")}\n`;
 }
 
-function examples({ pattern, examples: values }: Explanation): readonly string[] {
+function formatExamples({ pattern, examples: values }: Explanation): readonly string[] {
   const name = pattern.split(".").at(-1)?.replace("[]", "") ?? pattern;
   const texts = values.map((value) => stringify({ [name]: value }, { lineWidth: 0 }).trimEnd());
   return [texts.length > 1 ? "  examples" : "  example", ...texts.flatMap((text) => text.split("\n")).map(indent)];
@@ -36,17 +36,17 @@ function examples({ pattern, examples: values }: Explanation): readonly string[]
 
 const indent = (line: string): string => `    ${line}`;
 
-function below({ pattern, fields }: Explanation): readonly string[] {
+function formatChildFields({ pattern, fields }: Explanation): readonly string[] {
   const isMarked = fields.some(({ isRequired }) => isRequired);
   const head = `  fields: corium explain ${pattern.replaceAll("[]", "")}.FIELD says more${isMarked ? "; * is required" : ""}`;
   const rows = fields.map(
     ({ name, isRequired, description }) => [isRequired ? `${name}*` : name, description] as const,
   );
-  return [...wrap(head.trim(), 2), ...table(rows, 4)];
+  return [...wrap(head.trim(), 2), ...formatTable(rows, 4)];
 }
 
-/** Two columns, the second wrapped below itself. */
-function table(rows: readonly (readonly [string, string])[], margin = 2): readonly string[] {
+/** Formats two columns, wrapping the second within its own width. */
+function formatTable(rows: readonly (readonly [string, string])[], margin = 2): readonly string[] {
   const width = Math.max(...rows.map(([name]) => name.length)) + 2;
   return rows.flatMap(([name, text]) => {
     const [first = "", ...rest] = wrap(text, margin + width);
@@ -54,7 +54,7 @@ function table(rows: readonly (readonly [string, string])[], margin = 2): readon
   });
 }
 
-/** A word that is longer than the line stays whole: it may be pasted. */
+/** A word longer than the line is not split, because the reader may want to paste it. */
 function wrap(text: string, margin: number): readonly string[] {
   const lines: string[] = [];
   let line = "";

@@ -1,4 +1,4 @@
-/** Commands that work anywhere, with the very code that runs on the node: validate, schema, explain. */
+/** The `validate`, `schema` and `explain` commands. They run anywhere and use the same code as the node. */
 import { open } from "node:fs/promises";
 import type { Command, CommandIo } from "../../lib/core/command.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -9,7 +9,7 @@ import { formatFinding, visible } from "../../lib/core/finding.ts";
 import { checkDocument } from "./check-document.ts";
 import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
 
-const VALIDATE: OfflineSpec = {
+const VALIDATE_SPEC: OfflineSpec = {
   name: "validate",
   operands: "FILE… | -",
   summary: "Checks documents as the node does. 0: all are valid; 1: one is not, or could not be read; 2: wrong usage.",
@@ -17,16 +17,16 @@ const VALIDATE: OfflineSpec = {
 };
 
 export const validateCommand: Command = async (argv, io) => {
-  const given = readArguments(argv, io, VALIDATE);
-  if (typeof given === "number") return given;
-  const { positionals, output } = given;
+  const args = readArguments(argv, io, VALIDATE_SPEC);
+  if (typeof args === "number") return args;
+  const { positionals, output } = args;
   const results = [];
   for (const file of positionals) results.push({ file, ...(await loadDocument(file, io)) });
   io.out(output === "text" ? results.map(showAsText).join("") : showData(results.map(showAsJson), output));
   return results.every(({ document }) => document !== undefined) ? 0 : 1;
 };
 
-const SCHEMA: OfflineSpec = {
+const SCHEMA_SPEC: OfflineSpec = {
   name: "schema",
   operands: "",
   summary: "Prints the JSON Schema of the document, for editors.",
@@ -34,14 +34,14 @@ const SCHEMA: OfflineSpec = {
 };
 
 export const schemaCommand: Command = async (argv, io) => {
-  const given = readArguments(argv, io, SCHEMA);
-  if (typeof given === "number") return given;
+  const args = readArguments(argv, io, SCHEMA_SPEC);
+  if (typeof args === "number") return args;
   const { documentJsonSchema } = await import("../../config/json-schema.ts");
-  io.out(showData(documentJsonSchema(), given.output === "yaml" ? "yaml" : "json"));
+  io.out(showData(documentJsonSchema(), args.output === "yaml" ? "yaml" : "json"));
   return 0;
 };
 
-const EXPLAIN: OfflineSpec = {
+const EXPLAIN_SPEC: OfflineSpec = {
   name: "explain",
   operands: "FIELD",
   summary: "Says what a field of the document is: wireguard.peers.endpoint",
@@ -49,9 +49,9 @@ const EXPLAIN: OfflineSpec = {
 };
 
 export const explainCommand: Command = async (argv, io) => {
-  const given = readArguments(argv, io, EXPLAIN);
-  if (typeof given === "number") return given;
-  const [field = ""] = given.positionals;
+  const args = readArguments(argv, io, EXPLAIN_SPEC);
+  if (typeof args === "number") return args;
+  const [field = ""] = args.positionals;
   const [{ explain }, { explainText }] = await Promise.all([
     import("../../config/explain.ts"),
     import("./explain-text.ts"),
@@ -64,22 +64,22 @@ export const explainCommand: Command = async (argv, io) => {
     if (found.near.length === 0) io.err(`  ${program} schema prints them all\n`);
     return 1;
   }
-  io.out(given.output === "text" ? explainText(found) : showData(found, given.output));
+  io.out(args.output === "text" ? explainText(found) : showData(found, args.output));
   return 0;
 };
 
-type Loaded = Pick<ParsedDocument, "findings" | "omitted" | "document">;
+type LoadedDocument = Pick<ParsedDocument, "findings" | "omitted" | "document">;
 
-/** The document of a file or of standard input (`-`), with all that can be said of it offline. */
+/** Reads a document from a file or from standard input (`-`) and runs all offline checks on it. */
 export async function loadDocument(
   file: string,
   io: CommandIo,
-  check: (...given: Parameters<typeof checkDocument>) => Loaded = checkDocument,
-): Promise<Loaded> {
+  check: (...args: Parameters<typeof checkDocument>) => LoadedDocument = checkDocument,
+): Promise<LoadedDocument> {
   const name = file === "-" ? "standard input" : file;
   let content: string | Uint8Array;
   try {
-    content = file === "-" ? await io.readStdin() : await readStart(file);
+    content = file === "-" ? await io.readStdin() : await readFileCapped(file);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : "unreadable";
     return { findings: [{ severity: "error", path: "", ...decodeSays.unreadable(code), file: name }], omitted: 0 };
@@ -87,18 +87,21 @@ export async function loadDocument(
   return check(content, { file: name, nowMs: Date.now() });
 }
 
-/** One byte more than a document may have, so that a device file or a disk image does not fill the memory. */
-async function readStart(file: string): Promise<Uint8Array> {
+/**
+ * Reads at most one byte more than the document size limit, so that a device file or a disk image does not fill the
+ * memory.
+ */
+async function readFileCapped(file: string): Promise<Uint8Array> {
   const handle = await open(file, "r");
   try {
-    const pieces: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     for (let left = 1024 * 1024 + 1; left > 0;) {
       const { buffer, bytesRead } = await handle.read(new Uint8Array(Math.min(left, 32 * 1024)));
       if (bytesRead === 0) break;
-      pieces.push(buffer.subarray(0, bytesRead));
+      chunks.push(buffer.subarray(0, bytesRead));
       left -= bytesRead;
     }
-    return Buffer.concat(pieces);
+    return Buffer.concat(chunks);
   } finally {
     await handle.close();
   }
@@ -109,13 +112,13 @@ export interface Validated extends Pick<ParsedDocument, "findings" | "omitted" |
 }
 
 export function showAsJson({ file, findings, omitted, document }: Validated): unknown {
-  const said = { problems: findings.map(toProblem), ...(omitted === 0 ? {} : { omitted }) };
-  if (document === undefined) return { file, valid: false, ...said };
+  const details = { problems: findings.map(toProblem), ...(omitted === 0 ? {} : { omitted }) };
+  if (document === undefined) return { file, valid: false, ...details };
   const { role, cluster } = document;
-  return { file, valid: true, ...(role === undefined ? {} : { role }), cluster: cluster.name, ...said };
+  return { file, valid: true, ...(role === undefined ? {} : { role }), cluster: cluster.name, ...details };
 }
 
-/** A finding as JSON has it; the file stands beside the list. */
+/** Converts a finding for JSON output. The file name is omitted, because it appears next to the list of findings. */
 export const toProblem = ({ severity, code, path, line, column, message, hint }: Finding): object => ({
   severity,
   code,

@@ -6,12 +6,12 @@ import type { Command, CommandIo } from "../../lib/core/command.ts";
 import { diffCommand } from "./diff.main.ts";
 import { explainCommand, schemaCommand, validateCommand } from "./offline.main.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "corium-offline-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "corium-offline-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 const file = (name: string, text: string | Uint8Array): string => {
-  writeFileSync(join(folder, name), text);
-  return join(folder, name);
+  writeFileSync(join(directory, name), text);
+  return join(directory, name);
 };
 
 async function run(
@@ -36,24 +36,24 @@ describe("corium validate", () => {
   const good = file("good.yaml", "role: single\ncluster: {name: harbour}\n");
   const bad = file("bad.yaml", "role: single\ncluster:\n  nmae: harbour\n");
 
-  test("0 when all are valid, with role and cluster", async () => {
+  test("exits 0 and prints role and cluster when all files are valid", async () => {
     const { status, out } = await run(validateCommand, [good]);
     expect(status).toBe(0);
     expect(out).toContain("valid: single of cluster harbour");
   });
 
-  test("1 when one is not, with file:line:column, the path and the cure", async () => {
+  test("exits 1 and prints file:line:column, the path and a hint when a file is invalid", async () => {
     const { status, out } = await run(validateCommand, [good, bad]);
     expect(status).toBe(1);
     expect(out).toContain(`${bad}:3:3: error: cluster.nmae: unknown key "nmae"\n  hint: did you mean "name"?`);
   });
 
-  test("a file's name steered the terminal in the last line", async () => {
+  test("escapes terminal control characters in a file name", async () => {
     const { out } = await run(validateCommand, [file("a\u001b[2J.yaml", "role: single\n")]);
     expect(out).toContain("a\\u001b[2J.yaml: valid");
   });
 
-  test("JSON has an entry for each file", async () => {
+  test("prints one JSON entry for each file", async () => {
     const { status, out } = await run(validateCommand, ["--output", "json", good, bad]);
     expect(status).toBe(1);
     expect(JSON.parse(out)).toEqual([
@@ -76,29 +76,29 @@ describe("corium validate", () => {
     ]);
   });
 
-  test("warnings do not make it invalid", async () => {
+  test("accepts a document that has only warnings", async () => {
     const warned = file("warned.yaml", "role: single\nbackup: {enabled: true, keep: 012}\n");
     expect(await run(validateCommand, ["--output=json", warned])).toMatchObject({ status: 0 });
   });
 
-  test("standard input", async () => {
+  test("reads a document from standard input", async () => {
     expect((await run(validateCommand, ["-"], "role: worker\n")).out).toContain(
       "standard input:1:1: error: join.token",
     );
     expect((await run(validateCommand, ["-"], "role: single\n")).status).toBe(0);
   });
 
-  test("a file that is not there, a folder, a huge file and no UTF-8 are not valid, and said", async () => {
+  test("reports a missing file, a directory, an oversized file and a non-UTF-8 file as invalid", async () => {
     const huge = file("huge.yaml", new Uint8Array(3 * 1024 * 1024).fill(0x20));
     const utf16 = file("utf16.yaml", new Uint8Array([0xff, 0xfe, 0x72, 0x00]));
-    const { status, out } = await run(validateCommand, [join(folder, "gone.yaml"), folder, huge, utf16]);
+    const { status, out } = await run(validateCommand, [join(directory, "gone.yaml"), directory, huge, utf16]);
     expect(status).toBe(1);
     for (const part of ["there is no such file", "cannot be read", "more than 1 MiB", "UTF-8"])
       expect(out).toContain(part);
   });
 
   test.each([[[]], [["--output", "xml", good]], [["--frobnicate", good]], [["-", "-"]]])(
-    "%j is wrong usage",
+    "exits 2 with the usage for %j",
     async (argv) => {
       const { status, err, out } = await run(validateCommand, argv);
       expect(status).toBe(2);
@@ -109,7 +109,7 @@ describe("corium validate", () => {
 });
 
 describe("corium explain and schema", () => {
-  test("a field, with or without brackets", async () => {
+  test("explains a field given with or without brackets", async () => {
     const { status, out } = await run(explainCommand, ["wireguard[wg0].peers[0].endpoint"]);
     expect(status).toBe(0);
     expect(out.split("\n")[0]).toBe("wireguard[].peers[].endpoint");
@@ -119,14 +119,14 @@ describe("corium explain and schema", () => {
     expect((await run(explainCommand, ["corium.ha.authPass"])).out).toContain("  secret      never shown");
   });
 
-  test("a field that is not there names the nearest", async () => {
+  test("suggests the closest match for an unknown field", async () => {
     const { status, err } = await run(explainCommand, ["network.podCidr"]);
     expect(status).toBe(1);
     expect(err).toContain("network.podCIDR");
     expect((await run(explainCommand, [])).status).toBe(2);
   });
 
-  test("the schema is JSON Schema 2020-12 with descriptions", async () => {
+  test("prints a strict JSON Schema 2020-12 with value limits", async () => {
     const { out } = await run(schemaCommand, []);
     const schema = JSON.parse(out);
     expect(schema.$schema).toBe("https://json-schema.org/draft/2020-12/schema");
@@ -135,8 +135,8 @@ describe("corium explain and schema", () => {
   });
 });
 
-describe("odd arguments", () => {
-  test("--help was an unknown option", async () => {
+describe("unusual arguments", () => {
+  test("prints the usage for --help", async () => {
     for (const command of [validateCommand, explainCommand, schemaCommand]) {
       expect(await run(command, ["--help"])).toMatchObject({
         status: 0,
@@ -146,35 +146,35 @@ describe("odd arguments", () => {
     }
   });
 
-  test("a folder, and a file without a name, are said in words", async () => {
-    expect((await run(validateCommand, [folder])).out).toContain(
-      `${folder}: error: it cannot be read: it is a folder\n`,
+  test("rejects a directory with a readable message, and an empty file name as a usage error", async () => {
+    expect((await run(validateCommand, [directory])).out).toContain(
+      `${directory}: error: it cannot be read: it is a folder\n`,
     );
     expect(await run(validateCommand, [""])).toMatchObject({ status: 2, out: "" });
   });
 
-  test("a misspelt last name, or one that is near nothing, got no answer at all", async () => {
+  test("suggests a match for a misspelled field name, or points to the schema if there is none", async () => {
     expect((await run(explainCommand, ["endpont"])).err).toContain("did you mean wireguard[].peers[].endpoint?");
     expect((await run(explainCommand, ["zzzzzzzzzzzz"])).err).toContain("corium schema prints them all");
     expect((await run(explainCommand, ["a\u001b[2J"])).err).not.toContain("\u001b");
   });
 });
 
-describe("corium diff of a baseline that only this release refuses", () => {
+describe("corium diff with a baseline that only this release rejects", () => {
   const text = "role: controller\ndisks: [{name: a, device: {type: ssd, serial: }}]\n";
   const diff = (proposal: string) => run(diffCommand, [file("running.yaml", text), "-"], proposal);
 
-  test("refused the very document that mends it", async () => {
+  test("accepts the document that fixes the baseline", async () => {
     expect(await diff(text.replace(", serial: ", ""))).toMatchObject({ status: 0, out: "unchanged\n" });
   });
 
-  test("refused a change beside it, which the node takes with a warning", async () => {
+  test("accepts an unrelated change with a warning, as the node does", async () => {
     const { status, err } = await diff(`${text}addons: [{name: x, chart: "oci://r.example.com/x"}]\n`);
     expect(status).toBe(5);
     expect(err).toContain("warning: disks[0].device.serial");
   });
 
-  test("a new mistake is refused", async () => {
+  test("refuses a new mistake", async () => {
     const { status, err } = await diff(`${text}addons: [{name: "123", chart: "oci://r.example.com/x"}]\n`);
     expect(status).toBe(1);
     expect(err).toContain("addons[0].name");

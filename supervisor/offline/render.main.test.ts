@@ -6,27 +6,27 @@ import type { Command, CommandIo } from "../../lib/core/command.ts";
 import { diffCommand } from "./diff.main.ts";
 import { renderCommand } from "./render.main.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "corium-cli-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "corium-cli-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 function file(name: string, text: string): string {
-  const path = join(folder, name);
+  const path = join(directory, name);
   writeFileSync(path, text);
   return path;
 }
 
 async function run(command: Command, argv: readonly string[], stdin = "") {
-  const said = { out: "", err: "" };
+  const output = { out: "", err: "" };
   const io: CommandIo = {
-    out: (text) => void (said.out += text),
-    err: (text) => void (said.err += text),
+    out: (text) => void (output.out += text),
+    err: (text) => void (output.err += text),
     readStdin: async () => stdin,
     env: {},
     isTerminal: false,
     columns: 80,
     signal: new AbortController().signal,
   };
-  return { exit: await command(argv, io), ...said };
+  return { exit: await command(argv, io), ...output };
 }
 
 const HA = `role: controller
@@ -35,7 +35,7 @@ ha: {enabled: true, virtualIP: 192.0.2.100/24, authPass: hunter22}
 `;
 
 describe("corium render", () => {
-  test("text: each file with its mode, the commands, the units", async () => {
+  test("prints each file with its mode, then the commands and the units", async () => {
     const { exit, out } = await run(renderCommand, ["--hostname", "c1", "--address", "192.0.2.7", file("ha.yaml", HA)]);
     expect(exit).toBe(0);
     expect(out).toContain("==> /etc/k0s/k0s.yaml (0600)\n");
@@ -47,7 +47,7 @@ describe("corium render", () => {
     expect(out).not.toContain("hunter22");
   });
 
-  test("a document from stdin; the machine id names a node without a name", async () => {
+  test("reads standard input, and derives a default hostname from the machine ID", async () => {
     const { exit, out } = await run(
       renderCommand,
       ["--machine-id", "abcdef0123456789abcdef0123456789", "--output", "json", "-"],
@@ -58,25 +58,25 @@ describe("corium render", () => {
     expect(files["/etc/hostname"]).toEqual({ mode: "0644", content: "corium-abcdef01\n" });
   });
 
-  test("a refused document: exit 1, its problems on stderr, nothing on stdout", async () => {
+  test("exits 1 for an invalid document, with its problems on stderr and nothing on stdout", async () => {
     const { exit, out, err } = await run(renderCommand, [file("bad.yaml", "role: bos\n")]);
     expect([exit, out]).toEqual([1, ""]);
     expect(err).toContain("bad.yaml:1:");
   });
 
-  test("usage: no file, two files, an unknown flag or format", async () => {
+  test("exits 2 for no file, two files, or an unknown flag or format", async () => {
     for (const argv of [[], ["a", "b"], ["--nope", "a"], ["--output", "xml", "a"]]) {
       const { exit, err } = await run(renderCommand, argv);
       expect(exit).toBe(2);
       expect(err).toMatch(/^corium: .+\nusage: corium render /);
     }
-    expect(await run(renderCommand, [join(folder, "absent.yaml")])).toMatchObject({
+    expect(await run(renderCommand, [join(directory, "absent.yaml")])).toMatchObject({
       exit: 1,
       err: expect.stringContaining("absent.yaml: error: there is no such file"),
     });
   });
 
-  test("an option's value that no node can have was rendered", async () => {
+  test("rejects an invalid address, hostname or machine ID", async () => {
     const good = file("good.yaml", "role: single\n");
     for (const [name, value] of [
       ["--address", "999.1.1.1"],
@@ -89,7 +89,7 @@ describe("corium render", () => {
     }
   });
 
-  test("what k0s would drop silently is said", async () => {
+  test("warns about a patch key that k0s would silently ignore", async () => {
     const path = file("typo.yaml", "role: single\nk0s: {patch: {spec: {api: {extrnalAddress: a.example.net}}}}\n");
     const { err } = await run(renderCommand, [path]);
     expect(err).toContain("typo.yaml:2:28: warning: k0s.patch.spec.api.extrnalAddress: ");
@@ -101,7 +101,7 @@ describe("corium diff", () => {
   const base = file("base.yaml", "role: controller\n");
   const patched = file("patched.yaml", "role: controller\nk0s: {patch: {spec: {storage: {type: kine}}}}\n");
 
-  test("a patch that has to be owned: refused, and accepted with --own-patch", async () => {
+  test("refuses a patch that overrides fixed settings unless --own-patch is given", async () => {
     const no = await run(diffCommand, ["--output", "json", base, patched]);
     expect(no.exit).toBe(1);
     expect(JSON.parse(no.out)).toMatchObject({ result: "refused", reason: "patch-overrides", restarts: [] });
@@ -110,7 +110,7 @@ describe("corium diff", () => {
     expect(JSON.parse(yes.out)).toMatchObject({ result: "reconcilable", restarts: ["k0scontroller"] });
   });
 
-  test("text names field, class, both values and what restarts; never a secret", async () => {
+  test("prints the field, its class, both values and the restarts, but never a secret", async () => {
     const ha = file("ha1.yaml", HA);
     const other = file("ha2.yaml", HA.replace("hunter22", "swordfis"));
     const { exit, out } = await run(diffCommand, [ha, other]);
@@ -121,27 +121,27 @@ describe("corium diff", () => {
     expect((await run(diffCommand, ["--own-patch", base, patched])).out).toContain("restarts: k0scontroller");
   });
 
-  test("an invalid proposal: exit 1 with its problems", async () => {
+  test("exits 1 and lists the problems of an invalid proposal", async () => {
     const { exit, err } = await run(diffCommand, [base, file("worse.yaml", "role: controller\nnode: {nam: a}\n")]);
     expect(exit).toBe(1);
     expect(err).toContain("node.nam");
-    const json = await run(diffCommand, ["--output", "json", base, join(folder, "worse.yaml")]);
+    const json = await run(diffCommand, ["--output", "json", base, join(directory, "worse.yaml")]);
     expect(json.exit).toBe(1);
     expect(JSON.parse(json.out)).toMatchObject({
       result: "refused",
       reason: "invalid",
       fields: [],
-      problems: [{ file: join(folder, "worse.yaml"), code: "unknown-key", path: "node.nam", line: 2, column: 8 }],
+      problems: [{ file: join(directory, "worse.yaml"), code: "unknown-key", path: "node.nam", line: 2, column: 8 }],
     });
   });
 
-  test("usage", async () => {
+  test("exits 2 for the wrong number of files or for standard input given twice", async () => {
     for (const argv of [[], [base], [base, base, base], ["-", "-"]])
       expect((await run(diffCommand, argv)).exit).toBe(2);
   });
 });
 
-test("a device file without an end filled the memory", async () => {
+test("stops reading an endless device file at the size limit", async () => {
   const { exit, err } = await run(renderCommand, ["/dev/zero"]);
   expect([exit, err]).toEqual([1, expect.stringContaining("more than 1 MiB")]);
   expect(await run(diffCommand, ["--help"])).toMatchObject({ exit: 0, err: "" });

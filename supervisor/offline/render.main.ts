@@ -1,4 +1,7 @@
-/** `corium render`: every file that a document makes of a node, without a node. Resolves no secret, changes nothing. */
+/**
+ * `corium render` prints every file that a node would generate from a document. It runs offline, resolves no secrets
+ * and changes nothing.
+ */
 import { parseIp } from "../../config/ip.ts";
 import { isDnsName } from "../../config/names.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
@@ -8,10 +11,10 @@ import { loadDocument } from "./offline.main.ts";
 import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
 import { renderNode, type RenderedNode } from "../../provision/parts/render.ts";
 
-/** A stand-in that is told from a real one at first sight. */
-const NO_MACHINE_ID = "00000000000000000000000000000000";
+/** This placeholder is easy to tell apart from a real machine ID. */
+const PLACEHOLDER_MACHINE_ID = "00000000000000000000000000000000";
 
-const RENDER: OfflineSpec = {
+const RENDER_SPEC: OfflineSpec = {
   name: "render",
   operands: "FILE | -",
   summary: "Prints every file that the document makes of a node, with placeholders for secrets.",
@@ -39,19 +42,20 @@ const RENDER: OfflineSpec = {
 };
 
 export const renderCommand: Command = async (argv, io) => {
-  const given = readArguments(argv, io, RENDER);
-  if (typeof given === "number") return given;
-  const { positionals, output, values } = given;
+  const args = readArguments(argv, io, RENDER_SPEC);
+  if (typeof args === "number") return args;
+  const { positionals, output, values } = args;
   const [file = ""] = positionals;
-  const { hostname = "", "machine-id": machineId = NO_MACHINE_ID, address } = values;
+  const { hostname = "", "machine-id": machineId = PLACEHOLDER_MACHINE_ID, address } = values;
   const { findings, document } = await loadDocument(file, io);
   for (const finding of findings) io.err(`${formatFinding(finding)}\n`);
   if (document === undefined) return 1;
   const rendered = renderNode({ document, hostname, machineId, addresses: addressesToRecord(document, address) });
-  // What the document itself writes was said with its place; the rest is wrong for want of something of the node.
-  const isSaid = (path: string): boolean => findings.some((finding) => finding.path === path);
+  // Problems in the document itself were already printed with their position. The remaining ones come from missing
+  // facts about the node.
+  const isAlreadyReported = (path: string): boolean => findings.some((finding) => finding.path === path);
   for (const finding of rendered.findings) {
-    if (!isSaid(finding.path)) io.err(`${formatFinding({ ...finding, file })}\n`);
+    if (!isAlreadyReported(finding.path)) io.err(`${formatFinding({ ...finding, file })}\n`);
   }
   io.out(output === "text" ? renderText(rendered) : showData(renderData(rendered), output));
   return 0;
@@ -64,8 +68,8 @@ export function renderData({ files, argv, units }: RenderedNode): object {
   return { files: Object.fromEntries(byPath), argv, units };
 }
 
-/** As a shell would want it: quoted only where needed, to be read and not to be pasted blindly. */
-const shellWord = (word: string): string =>
+/** Quotes an argument in shell style where needed. The result is meant for reading, not for pasting unchecked. */
+const quoteForDisplay = (word: string): string =>
   /^[\w@%+=:,./<>-]+$/.test(word) && word !== "" ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 
 export function renderText({ files, argv, units }: RenderedNode): string {
@@ -73,7 +77,8 @@ export function renderText({ files, argv, units }: RenderedNode): string {
     const end = content.endsWith("\n") ? "" : "\n";
     return `==> ${path} (${octal(mode)})\n${content}${end}`;
   });
-  if (argv.length > 0) parts.push(`==> commands\n${argv.map((line) => `${line.map(shellWord).join(" ")}\n`).join("")}`);
+  if (argv.length > 0)
+    parts.push(`==> commands\n${argv.map((line) => `${line.map(quoteForDisplay).join(" ")}\n`).join("")}`);
   if (units.length > 0) parts.push(`==> units\n${units.map((unit) => `${unit}\n`).join("")}`);
   return parts.join("\n");
 }

@@ -10,7 +10,7 @@ import { ROUTES } from "./routes/all.ts";
 
 const SINGLE = "role: single\n";
 
-function inService(state: State): Baseline {
+function putInService(state: State): Baseline {
   const document = state.documents.add({
     text: SINGLE,
     atMs: 1,
@@ -33,7 +33,7 @@ function inService(state: State): Baseline {
   return baseline;
 }
 
-test("the OpenAPI page lists every route with its role and the schema of its body", async () => {
+test("the OpenAPI document lists every route with its role and its body schema", async () => {
   const { call } = await fakeApi();
   const { json } = await call("GET", "/v1/openapi.json");
   const paths = json["paths"] as Record<string, Record<string, Record<string, unknown>>>;
@@ -44,24 +44,24 @@ test("the OpenAPI page lists every route with its role and the schema of its bod
   expect(paths["/v1/enroll"]?.["post"]?.["security"]).toEqual([]);
 });
 
-test("the schema of the document is served, the same that corium schema prints", async () => {
+test("serves the same document schema that corium schema prints", async () => {
   const { call } = await fakeApi();
   const { status, json } = await call("GET", "/v1/config/schema");
   expect(status).toBe(200);
   expect(json).toEqual(JSON.parse(JSON.stringify(documentJsonSchema())));
 });
 
-describe("who may call what", () => {
+describe("authorization", () => {
   const concrete = (path: string): string => path.replace(":id", "nope").replace(":unit", "k0scontroller");
 
-  test("every route refuses the role below its own, and nobody is let in without one", async () => {
+  test("every route refuses a lower role and callers without a role", async () => {
     const { call } = await fakeApi();
     for (const route of ROUTES) {
       const lower = { readonly: undefined, operator: "readonly", admin: "operator" } as const;
       const role = lower[route.role];
       if (role !== undefined) {
-        const answer = await call(route.method, concrete(route.path), { as: operator(role), json: {} });
-        expect([route.path, answer.status, answer.json["reason"]]).toEqual([route.path, 403, "role"]);
+        const response = await call(route.method, concrete(route.path), { as: operator(role), json: {} });
+        expect([route.path, response.status, response.json["reason"]]).toEqual([route.path, 403, "role"]);
       }
       const strangers: readonly (readonly [Caller, number])[] = [
         [{ kind: "unclaimed" }, 409],
@@ -77,7 +77,7 @@ describe("who may call what", () => {
     }
   });
 
-  test("strangers are told what to do, not what there is", async () => {
+  test("tells unauthorized callers what to do without revealing which routes exist", async () => {
     const { call } = await fakeApi();
     const unclaimed: Caller = { kind: "unclaimed" };
     expect((await call("GET", "/v1/nothing", { as: unclaimed })).json["error"]).toStartWith("claim first");
@@ -86,7 +86,7 @@ describe("who may call what", () => {
     expect(noRole.json["error"]).toContain("cctl pki issue");
   });
 
-  test("the matched route is authorised, however the path is spelled", async () => {
+  test("authorizes the matched route however the path is spelled", async () => {
     const { call } = await fakeApi();
     for (const path of ["/v1/health/../lifecycle/reboot", "/v1/%6cifecycle/reboot", "/v1/lifecycle/reboot/"]) {
       const { status } = await call("POST", path, { as: operator("readonly"), json: {} });
@@ -95,14 +95,14 @@ describe("who may call what", () => {
   });
 });
 
-describe("every answer", () => {
-  test("carries the version, also a refusal", async () => {
+describe("every response", () => {
+  test("includes the version header, also on errors", async () => {
     const { call } = await fakeApi();
     expect((await call("GET", "/v1/health")).headers.get("corium-version")).toBe("1.2.3");
     expect((await call("GET", "/v1/nothing")).headers.get("corium-version")).toBe("1.2.3");
   });
 
-  test("404 for what is not there, 405 with Allow for the wrong method", async () => {
+  test("is 404 for an unknown path and 405 with Allow for a wrong method", async () => {
     const { call } = await fakeApi();
     expect((await call("GET", "/v1/nothing")).status).toBe(404);
     const wrong = await call("DELETE", "/v1/config");
@@ -110,7 +110,7 @@ describe("every answer", () => {
     expect((await call("GET", "/v1/enroll")).headers.get("allow")).toBe("POST");
   });
 
-  test("415, 413, not JSON, unknown keys", async () => {
+  test("is 415, 413 or 400 for a wrong content type, an oversized body, invalid JSON or unknown keys", async () => {
     const { call } = await fakeApi();
     const post = async (more: object) => (await call("POST", "/v1/config", more)).status;
     expect(await post({ text: "document: x", headers: { "content-type": "text/yaml" } })).toBe(415);
@@ -120,7 +120,7 @@ describe("every answer", () => {
     expect([unknown.status, unknown.json["reason"]]).toEqual([400, "invalid-body"]);
   });
 
-  test("a database that fails gives 503, never a wrong answer", async () => {
+  test("is 503 when it needs a database that has failed", async () => {
     const { call, services } = await fakeApi();
     const list = (): never => {
       throw Object.assign(new Error("disk I/O error"), { code: "SQLITE_IOERR_READ" });
@@ -137,9 +137,9 @@ describe("every answer", () => {
     expect(enrolled.status).toBe(503);
   });
 
-  test("the disk was full, and an apply that was taken back, or done, was told as a database that can't be used", async () => {
+  test("reports the real outcome of an apply when a full disk prevents the audit entry", async () => {
     const { call, services, state } = await fakeApi();
-    inService(state);
+    putInService(state);
     const add = (): never => {
       throw Object.assign(new Error("database or disk is full"), { code: "SQLITE_FULL" });
     };
@@ -159,14 +159,14 @@ describe("every answer", () => {
     expect((await post("/v1/config?dryRun=true")).json["error"]).toStartWith("nothing was changed; ");
   });
 
-  test("a readonly caller filled the state disk with refusals of 16 KiB each", async () => {
+  test("truncates a long path in the audit log, so that refusals cannot fill the disk", async () => {
     const { call, state } = await fakeApi();
     const path = `/v1/operations/${"x".repeat(16_000)}/confirm`;
     expect((await call("POST", path, { as: operator("readonly") })).status).toBe(403);
     expect(state.audit.last().map(({ route }) => route)).toEqual([`POST ${path.slice(0, 200)}`]);
   });
 
-  test("who changed what is in the audit, refusals too, bodies never", async () => {
+  test("records changes and refusals in the audit log, without request bodies", async () => {
     const { call, state } = await fakeApi();
     await call("POST", "/v1/config?dryRun=true", { as: operator("admin"), json: { document: "token: s3cret" } });
     await call("POST", "/v1/config", { as: operator("readonly", "bob"), json: { document: SINGLE } });
@@ -182,7 +182,7 @@ describe("every answer", () => {
 });
 
 describe("POST /v1/config", () => {
-  test("before bootstrap it becomes the node's answer and bootstrap is started", async () => {
+  test("saves the document and starts bootstrap on a node that is not bootstrapped", async () => {
     const { call, fake, state, pokes } = await fakeApi();
     const plan = await call("POST", "/v1/config?dryRun", { json: { document: SINGLE } });
     expect([plan.status, plan.json["status"], fake.text("/etc/corium/config.yaml")]).toEqual([
@@ -199,7 +199,7 @@ describe("POST /v1/config", () => {
     expect(pokes.count).toBe(1);
   });
 
-  test("an invalid one changes nothing and names every problem", async () => {
+  test("lists every problem of an invalid document and changes nothing", async () => {
     const { call, fake, pokes } = await fakeApi();
     const { status, json } = await call("POST", "/v1/config", { json: { document: "role: king\nfoo: 1\n" } });
     expect(status).toBe(400);
@@ -207,18 +207,18 @@ describe("POST /v1/config", () => {
     expect([fake.text("/etc/corium/config.yaml"), pokes.count]).toEqual([undefined, 0]);
   });
 
-  test("while the machine is being changed it is refused", async () => {
+  test("refuses a document while bootstrap is running", async () => {
     const api = await fakeApi();
     api.bootstrap = "running";
     const { status, json } = await api.call("POST", "/v1/config", { json: { document: SINGLE } });
     expect([status, json["reason"], api.fake.text("/etc/corium/config.yaml")]).toEqual([409, "busy", undefined]);
   });
 
-  test("If-Match with the node's own ETag was refused before bootstrap; of fifty at once one is taken", async () => {
+  test("honors If-Match before bootstrap, and accepts only one of fifty concurrent requests", async () => {
     const api = await fakeApi();
     await api.call("POST", "/v1/config", { json: { document: SINGLE } });
     const etag = (await api.call("GET", "/v1/config")).headers.get("etag") ?? "";
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 50 }, (_, at) =>
         api.call("POST", "/v1/config", {
           json: { document: `role: single\ncluster: {name: c${at}}\n` },
@@ -226,15 +226,15 @@ describe("POST /v1/config", () => {
         }),
       ),
     );
-    expect(answers.filter(({ status }) => status === 200)).toHaveLength(1);
-    expect(answers.filter(({ status }) => status === 412)).toHaveLength(49);
+    expect(responses.filter(({ status }) => status === 200)).toHaveLength(1);
+    expect(responses.filter(({ status }) => status === 412)).toHaveLength(49);
     const { json } = await api.call("GET", "/v1/config", { as: operator("admin") });
     expect(String(json["document"])).toBe(api.fake.text("/etc/corium/config.yaml") ?? "");
   });
 
-  test("in service it goes through the gate, with If-Match", async () => {
+  test("checks the change and honors If-Match on a node in service", async () => {
     const api = await fakeApi();
-    inService(api.state);
+    putInService(api.state);
     const refused = await api.call("POST", "/v1/config", { as: operator("admin"), json: { document: SINGLE } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "immutable"]);
     expect(api.applied[0]).toMatchObject({ isDryRun: false, ownPatch: false, requester: { name: "alice" } });
@@ -247,52 +247,52 @@ describe("POST /v1/config", () => {
     const json = { document: SINGLE };
     const unchanged = await api.call("POST", "/v1/config", { json, headers: { "if-match": etag } });
     expect([unchanged.status, unchanged.json["status"], unchanged.json["etag"]]).toEqual([200, "unchanged", etag]);
-    inService(api.state);
+    putInService(api.state);
     expect((await api.call("POST", "/v1/config", { json, headers: { "if-match": etag } })).status).toBe(412);
     expect((await api.call("POST", "/v1/config?dryRun=maybe", { json })).status).toBe(400);
   });
 
-  test("If-Match as a list was stale, and one that is no ETag was said to be somebody's apply", async () => {
+  test("accepts a list in If-Match, and returns 412 for a stale ETag and 400 for a malformed one", async () => {
     const api = await fakeApi();
-    inService(api.state);
+    putInService(api.state);
     const json = { document: SINGLE };
     const etag = (await api.call("GET", "/v1/config")).headers.get("etag") ?? "";
-    const answer = async (ifMatch: string): Promise<unknown> => {
+    const statusAndReason = async (ifMatch: string): Promise<unknown> => {
       const headers = { "if-match": ifMatch };
       const { status, json: body } = await api.call("POST", "/v1/config?dryRun=true", { json, headers });
       return [status, body["reason"]];
     };
-    // The request comes to the gate, which refuses what this test gives it.
+    // A 409 shows that the request passed the ETag check and reached the fake apply, which refuses it.
     for (const good of [etag, `"other", ${etag}`, `${etag},"other"`, "*", ` ${etag} `]) {
-      expect([good, await answer(good)]).toEqual([good, [409, "immutable"]]);
+      expect([good, await statusAndReason(good)]).toEqual([good, [409, "immutable"]]);
     }
     for (const stale of ['"other"', `W/${etag}`, '"a", "b"', '""']) {
-      expect([stale, await answer(stale)]).toEqual([stale, [412, "changed-in-between"]]);
+      expect([stale, await statusAndReason(stale)]).toEqual([stale, [412, "changed-in-between"]]);
     }
     for (const none of [etag.replaceAll('"', ""), '"', "a, b"]) {
-      expect([none, await answer(none)]).toEqual([none, [400, "invalid-header"]]);
+      expect([none, await statusAndReason(none)]).toEqual([none, [400, "invalid-header"]]);
     }
   });
 });
 
-test("GET /v1/config hides secrets below admin, and is 404 while there is nothing", async () => {
+test("GET /v1/config redacts secrets for non-admins, and is 404 without a document", async () => {
   const { call, state } = await fakeApi();
   expect((await call("GET", "/v1/config")).status).toBe(404);
-  inService(state);
+  putInService(state);
   expect((await call("GET", "/v1/config", { as: operator("operator") })).json["document"]).toBe("(redacted)");
   expect((await call("GET", "/v1/config", { as: operator("admin") })).json["document"]).toBe(SINGLE);
 });
 
 describe("operations", () => {
-  test("one is followed to its end", async () => {
+  test("follows an operation until it ends", async () => {
     const { call, state } = await fakeApi();
-    const begun = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-    if (!begun.ok) throw new Error("busy");
-    const following = call("GET", `/v1/operations/${begun.value.id}?follow=true`, { as: operator("readonly") });
+    const started = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
+    if (!started.ok) throw new Error("busy");
+    const following = call("GET", `/v1/operations/${started.value.id}?follow=true`, { as: operator("readonly") });
     await Bun.sleep(20);
-    state.operations.message(begun.value.id, "waiting", 2);
+    state.operations.message(started.value.id, "waiting", 2);
     await Bun.sleep(20);
-    state.operations.end(begun.value.id, { phase: "succeeded" }, 3);
+    state.operations.end(started.value.id, { phase: "succeeded" }, 3);
     const lines = (await following).text
       .trim()
       .split("\n")
@@ -302,11 +302,11 @@ describe("operations", () => {
     expect((await call("GET", "/v1/operations/none?follow")).status).toBe(404);
   });
 
-  test("are listed page by page, newest first", async () => {
+  test("lists operations in pages, newest first", async () => {
     const { call, state } = await fakeApi();
     const ids = [1, 2, 3, 4].map((atMs) => {
-      const begun = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs });
-      return begun.ok ? state.operations.end(begun.value.id, { phase: "succeeded" }, atMs).id : "";
+      const started = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs });
+      return started.ok ? state.operations.end(started.value.id, { phase: "succeeded" }, atMs).id : "";
     });
     const page = (...at: readonly number[]) => at.map((each) => expect.objectContaining({ id: ids[each] }));
     expect((await call("GET", "/v1/operations?limit=2")).json).toEqual({ operations: page(3, 2), next: ids[2] });
@@ -315,12 +315,12 @@ describe("operations", () => {
     expect((await call("GET", "/v1/operations?limit=0")).status).toBe(400);
   });
 
-  test("only a failed bootstrap is retried", async () => {
+  test("retries only a failed bootstrap", async () => {
     const { call, state, pokes } = await fakeApi();
     const run = (kind: "apply" | "bootstrap") => {
-      const begun = state.operations.begin({ kind, requester: { kind: "document" }, version: "1", atMs: 1 });
-      if (!begun.ok) throw new Error("busy");
-      return begun.value.id;
+      const started = state.operations.begin({ kind, requester: { kind: "document" }, version: "1", atMs: 1 });
+      if (!started.ok) throw new Error("busy");
+      return started.value.id;
     };
     const id = run("bootstrap");
     expect((await call("POST", `/v1/operations/${id}/retry`)).json["reason"]).toBe("busy");
@@ -335,7 +335,7 @@ describe("operations", () => {
 });
 
 describe("events and audit", () => {
-  test.each(["events", "audit"])("%s: since stopped at a thousand; limit and after make pages", async (route) => {
+  test.each(["events", "audit"])("%s: since returns all entries, and limit and after paginate", async (route) => {
     const { call, state } = await fakeApi();
     for (let atMs = 1; atMs <= 2_500; atMs += 1) {
       if (route === "events") state.events.add({ atMs, kind: "a", severity: "info", message: "" });
@@ -354,7 +354,7 @@ describe("events and audit", () => {
       expect((await call("GET", `/v1/${route}?${query}`)).status).toBe(400);
   });
 
-  test("as NDJSON, from a sequence number on, followed until the client goes", async () => {
+  test("streams NDJSON from a sequence number and follows until the client disconnects", async () => {
     const { call, state } = await fakeApi();
     state.events.add({ atMs: 1, kind: "a", severity: "info", message: "one" });
     state.events.add({ atMs: 2, kind: "b", severity: "info", message: "two" });
@@ -376,14 +376,14 @@ describe("events and audit", () => {
 describe("services", () => {
   const units = { "k0scontroller.service": { activeState: "active" }, "corium-apid.service": {} };
 
-  test("the fixed list, without what is not installed", async () => {
+  test("lists the known services, omitting those that are not installed", async () => {
     const { call } = await fakeApi({ units });
     const { json } = await call("GET", "/v1/services");
     const names = (json["services"] as { unit: string }[]).map(({ unit }) => unit);
     expect(names).toEqual(["k0scontroller.service", "corium-apid.service", "corium-bootstrap.service"]);
   });
 
-  test("k0s is restarted; others are 403, unknown ones 404, and not while an operation runs", async () => {
+  test("restarts only k0s: 403 for other services, 404 for unknown ones, busy during an operation", async () => {
     const { call, fake, state } = await fakeApi({ units });
     const restart = (unit: string) => call("POST", `/v1/services/${unit}/restart`, { as: operator("operator") });
     expect((await restart("k0scontroller")).status).toBe(200);
@@ -396,17 +396,17 @@ describe("services", () => {
   });
 });
 
-describe("the document before the one that runs", () => {
+describe("GET /v1/config/previous", () => {
   const add = (state: State, text: string) =>
     state.documents.add({ text, atMs: 1, requester: { kind: "console" }, origin: "apply" });
 
-  test("is the newest older one that differs and has a role; admins only, and audited", async () => {
+  test("returns the newest older document that differs and has a role, to admins only, and audits the read", async () => {
     const { call, state } = await fakeApi();
     expect((await call("GET", "/v1/config/previous")).json["reason"]).toBe("no-previous");
     add(state, "role: single\ncluster: {name: a}\n");
     add(state, "install: {disk: {serial: A}}\n");
     add(state, SINGLE);
-    inService(state);
+    putInService(state);
     add(state, "role: single\ncluster: {name: later}\n");
     const { status, json } = await call("GET", "/v1/config/previous", { as: operator("admin") });
     expect([status, json["document"], json["by"]]).toEqual([
@@ -420,11 +420,11 @@ describe("the document before the one that runs", () => {
 });
 
 describe("reboot", () => {
-  test("answers first, then restarts; the operation stays open for the next boot", async () => {
+  test("responds before rebooting, and leaves the operation open for the next boot", async () => {
     const programs = { systemctl: () => "" };
     const { call, fake, state } = await fakeApi({ programs });
-    const answer = await call("POST", "/v1/lifecycle/reboot", { as: operator("admin") });
-    expect(answer.status).toBe(202);
+    const response = await call("POST", "/v1/lifecycle/reboot", { as: operator("admin") });
+    expect(response.status).toBe(202);
     expect(fake.calls).not.toContain("exec systemctl --no-block reboot");
     await Bun.sleep(20);
     expect(fake.calls).toContain("exec systemctl --no-block reboot");
@@ -432,11 +432,11 @@ describe("reboot", () => {
     expect((await call("POST", "/v1/lifecycle/reboot")).json["rebooting"]).toBe(true);
   });
 
-  test("not in the middle of an apply or of provisioning", async () => {
+  test("is refused during an apply or provisioning", async () => {
     const api = await fakeApi({ programs: { systemctl: () => "" } });
-    const begun = api.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
+    const started = api.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     expect((await api.call("POST", "/v1/lifecycle/reboot")).json["reason"]).toBe("busy");
-    if (begun.ok) api.state.operations.end(begun.value.id, { phase: "failed" }, 2);
+    if (started.ok) api.state.operations.end(started.value.id, { phase: "failed" }, 2);
     api.state.operations.begin({ kind: "bootstrap", requester: { kind: "document" }, version: "1", atMs: 3 });
     api.bootstrap = "running";
     expect((await api.call("POST", "/v1/lifecycle/reboot")).json["reason"]).toBe("busy");
@@ -446,10 +446,10 @@ describe("reboot", () => {
 });
 
 describe("shutdown", () => {
-  test("answers first, then switches the machine off", async () => {
+  test("responds before powering off", async () => {
     const { call, state, fake } = await fakeApi({ programs: { systemctl: () => "" } });
-    const answer = await call("POST", "/v1/lifecycle/shutdown", { as: operator("admin") });
-    expect([answer.status, answer.json["shuttingDown"]]).toEqual([202, true]);
+    const response = await call("POST", "/v1/lifecycle/shutdown", { as: operator("admin") });
+    expect([response.status, response.json["shuttingDown"]]).toEqual([202, true]);
     expect(state.operations.running()?.kind).toBe("shutdown");
     await Bun.sleep(0);
     for (let tries = 0; tries < 100 && !fake.calls.some((each) => each.includes("poweroff")); tries++)

@@ -17,9 +17,9 @@ test.each([
   expect(askedOf("GET", target, [])?.path).toBe(path);
 });
 
-test("a header is found in any letter case, and whole where it came twice", () => {
-  const asked = askedOf("GET", "/", ["If-Match", '"a"', "x", "if-match", "IF-MATCH", '"b"']);
-  expect([asked?.header("if-match"), asked?.header("host")]).toEqual(['"a", "b"', undefined]);
+test("finds a header case-insensitively and joins repeated values", () => {
+  const request = askedOf("GET", "/", ["If-Match", '"a"', "x", "if-match", "IF-MATCH", '"b"']);
+  expect([request?.header("if-match"), request?.header("host")]).toEqual(['"a", "b"', undefined]);
 });
 
 const find = routeFinder([
@@ -28,7 +28,7 @@ const find = routeFinder([
   { method: "POST", path: "/a/own" },
 ]);
 
-test("a name is decoded once, HEAD finds GET, and a fixed path may be a name for another method", () => {
+test("decodes a parameter once, routes HEAD to GET, and treats a fixed path as a parameter for another method", () => {
   expect(find({ method: "PUT", path: "/a/x%2Fy%2561" })).toMatchObject({ params: { name: "x/y%61" } });
   expect(find({ method: "HEAD", path: "/a/own" })).toEqual({
     route: { method: "GET", path: "/a/:name" },
@@ -36,7 +36,7 @@ test("a name is decoded once, HEAD finds GET, and a fixed path may be a name for
   });
 });
 
-test("a wrong method was refused without a reason; an unknown path has none, by which cctl knows an earlier node", () => {
+test("gives a reason for a wrong method but none for an unknown path, which is how cctl detects an older node", () => {
   const [method, path] = [find({ method: "POST", path: "/a/x" }), find({ method: "GET", path: "/a/x/" })];
   expect(method).toMatchObject({ status: 405, headers: { allow: "GET, PUT, HEAD" }, said: { reason: "method" } });
   expect(path instanceof Problem && [path.status, path.said.reason]).toEqual([404, undefined]);

@@ -23,23 +23,23 @@ beforeAll(async () => {
 const claim = (state: State, operatorCA = ca.certificate): void =>
   void state.claim.record({ operatorCA, fingerprint: "SHA256:x", atMs: NOW, by: "enroll" });
 
-test("one connection, asked again and again: unclaimed, let in, past its end, revoked", () => {
+test("reevaluates one connection on each request: unclaimed, accepted, expired, revoked", () => {
   const state = memoryState();
   const fake = fakeHost({ nowMs: NOW });
-  const door = createDoor(state, fake.clock);
+  const authenticate = createDoor(state, fake.clock);
   const connection: Credentials = { certificate: alice, address: "10.0.0.9" };
-  expect(door(connection).kind).toBe("unclaimed");
+  expect(authenticate(connection).kind).toBe("unclaimed");
   claim(state);
-  expect(door(connection)).toMatchObject({
+  expect(authenticate(connection)).toMatchObject({
     kind: "operator",
     role: "operator",
     requester: { name: "alice", address: "10.0.0.9" },
   });
   // The clock was set back, but the node remembers a later time.
   fake.setNow(NOW - 300 * DAY_MS);
-  expect(door(connection).kind).toBe("operator");
+  expect(authenticate(connection).kind).toBe("operator");
   state.meta.raiseTimeFloor(NOW + 91 * DAY_MS);
-  expect(door(connection)).toMatchObject({ kind: "refused", error: { code: "certificate-expired" } });
+  expect(authenticate(connection)).toMatchObject({ kind: "refused", error: { code: "certificate-expired" } });
   const fresh = memoryState();
   claim(fresh);
   const other = createDoor(fresh, fake.clock);
@@ -49,18 +49,18 @@ test("one connection, asked again and again: unclaimed, let in, past its end, re
   expect(other(connection)).toMatchObject({ kind: "refused", error: { code: "revoked" } });
 });
 
-test("no certificate on a claimed node is told apart from a wrong one", () => {
+test("distinguishes a missing certificate from an unreadable one on a claimed node", () => {
   const state = memoryState();
   claim(state);
-  const door = createDoor(state, fakeHost({ nowMs: NOW }).clock);
-  expect(door({ address: "" })).toMatchObject({ kind: "refused", error: { code: "no-certificate" } });
-  expect(door({ address: "", certificate: new Uint8Array([1]) })).toMatchObject({
+  const authenticate = createDoor(state, fakeHost({ nowMs: NOW }).clock);
+  expect(authenticate({ address: "" })).toMatchObject({ kind: "refused", error: { code: "no-certificate" } });
+  expect(authenticate({ address: "", certificate: new Uint8Array([1]) })).toMatchObject({
     kind: "refused",
     error: { code: "certificate-unreadable" },
   });
 });
 
-test("whose node it is can't be read: nobody is let in, also not to claim it", () => {
+test("admits nobody, not even to enroll, when the node's claim cannot be read", () => {
   const state = memoryState();
   claim(state, "no certificate at all");
   const { clock } = fakeHost({ nowMs: NOW });
@@ -75,7 +75,7 @@ test("whose node it is can't be read: nobody is let in, also not to claim it", (
   expect(createDoor(broken, clock)({ address: "" })).toMatchObject({ kind: "undecided", error: { code: "state" } });
 });
 
-test("while a new CA waits to be confirmed both let in, and the door says whose it was; then one of them alone", async () => {
+test("accepts both CAs while a new one awaits confirmation and reports which was used, then only one", async () => {
   const state = memoryState();
   claim(state);
   const next = await mintAuthority({ commonName: "next", nowMs: NOW, random: realRandom });
@@ -83,24 +83,23 @@ test("while a new CA waits to be confirmed both let in, and the door says whose 
   const bob: Credentials = { address: "", certificate: new Uint8Array(new X509Certificate(issued.certificate).raw) };
   const old: Credentials = { address: "", certificate: alice };
   let waiting: string | undefined;
-  const door = createDoor(state, fakeHost({ nowMs: NOW }).clock, () => waiting);
-  const kinds = () => [old, bob].map((credentials) => door(credentials).kind);
+  const authenticate = createDoor(state, fakeHost({ nowMs: NOW }).clock, () => waiting);
+  const kinds = () => [old, bob].map((credentials) => authenticate(credentials).kind);
   expect(kinds()).toEqual(["operator", "refused"]);
   waiting = next.certificate;
   expect(kinds()).toEqual(["operator", "operator"]);
-  expect([door(old), door(bob)].map((caller) => caller.kind === "operator" && caller.isOfNewCa === true)).toEqual([
-    false,
-    true,
-  ]);
-  // Taken back: the very connection that was let in is not any more.
+  expect(
+    [authenticate(old), authenticate(bob)].map((caller) => caller.kind === "operator" && caller.isOfNewCa === true),
+  ).toEqual([false, true]);
+  // After a rollback, the connection that was just accepted is refused.
   waiting = undefined;
   expect(kinds()).toEqual(["operator", "refused"]);
   state.claim.replace({ operatorCA: next.certificate, fingerprint: "SHA256:y", atMs: NOW, by: "document" });
   expect(kinds()).toEqual(["refused", "operator"]);
 });
 
-test("a new CA that waits opens nothing on a node that nobody has claimed", async () => {
+test("a pending new CA grants no access to an unclaimed node", async () => {
   const next = await mintAuthority({ commonName: "next", nowMs: NOW, random: realRandom });
-  const door = createDoor(memoryState(), fakeHost({ nowMs: NOW }).clock, () => next.certificate);
-  expect(door({ address: "", certificate: alice }).kind).toBe("unclaimed");
+  const authenticate = createDoor(memoryState(), fakeHost({ nowMs: NOW }).clock, () => next.certificate);
+  expect(authenticate({ address: "", certificate: alice }).kind).toBe("unclaimed");
 });

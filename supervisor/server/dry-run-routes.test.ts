@@ -40,7 +40,7 @@ describe.each(CHANGING.map((route) => [`${route.method} ${route.path}`, route] a
     }
   });
 
-  test("acts and is audited with dryRun=false as it is without", async () => {
+  test("treats and audits dryRun=false like a request without dryRun", async () => {
     expect(await send(route, "?dryRun=false")).toEqual(await send(route, ""));
   });
 
@@ -57,7 +57,7 @@ describe.each(CHANGING.map((route) => [`${route.method} ${route.path}`, route] a
     });
 });
 
-test("the audit tells a refused dry run of a reboot from a reboot", async () => {
+test("the audit log distinguishes a refused dry run of a reboot from a reboot", async () => {
   const reboot = CHANGING.find(({ id }) => id === "reboot");
   if (reboot === undefined) throw new Error("there is no route that reboots");
   expect((await send(reboot, "?dryRun=true")).audit).toEqual([["POST /v1/lifecycle/reboot?dryRun", 400, "dry-run"]]);

@@ -3,27 +3,27 @@ import { readDryRun } from "./dry-run.ts";
 
 const read = (query: string) => readDryRun(new URLSearchParams(query));
 
-test("a request is a plan only when it says so, and ?dryRun alone does", () => {
-  const asked = ["", "other=1", "dryRun=false", "dryRun=true", "dryRun", "dryRun="].map((query) => read(query));
-  expect(asked.map((each) => each.ok && each.value)).toEqual([false, false, false, true, true, true]);
-  expect(asked.every(({ ok }) => ok)).toBe(true);
+test("treats a request as a dry run only for dryRun=true or a bare dryRun", () => {
+  const results = ["", "other=1", "dryRun=false", "dryRun=true", "dryRun", "dryRun="].map((query) => read(query));
+  expect(results.map((each) => each.ok && each.value)).toEqual([false, false, false, true, true, true]);
+  expect(results.every(({ ok }) => ok)).toBe(true);
 });
 
-test("dryRun=yes is neither done nor planned: the refusal shows what was given and what is taken", () => {
-  const asked = read("dryRun=yes");
-  if (asked.ok) throw new Error("it was taken");
-  expect(asked.error.status).toBe(400);
-  expect(asked.error.said).toEqual({
+test("refuses dryRun=yes and names the given and the accepted values", () => {
+  const result = read("dryRun=yes");
+  if (result.ok) throw new Error("it was taken");
+  expect(result.error.status).toBe(400);
+  expect(result.error.said).toEqual({
     error: 'dryRun is "yes", and takes true or false; nothing was done',
     reason: "invalid-query",
   });
 });
 
 test.each(["dryrun=true", "dry-run=true", "dry_run", "DRYRUN=1", "dryRun=false&dryRun=true", "dryRun&dryrun"])(
-  "%s was asked to be a plan, and was carried out: refused",
+  "refuses the misspelled or repeated parameter %s instead of executing the request",
   (query) => {
-    const asked = read(query);
-    expect(asked.ok ? undefined : asked.error.said).toMatchObject({
+    const result = read(query);
+    expect(result.ok ? undefined : result.error.said).toMatchObject({
       reason: "invalid-query",
       error: expect.stringContaining("nothing was done"),
     });

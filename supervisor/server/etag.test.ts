@@ -2,11 +2,14 @@ import { describe, expect, test } from "bun:test";
 import { fakeApi, operator } from "../../test/support/fake-api.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 
-async function inService() {
+async function apiInService() {
   const api = await fakeApi();
   recordBaseline(api.state, "role: single\n");
-  const get = (path: string, held?: string, role: "readonly" | "admin" = "admin") =>
-    api.call("GET", path, { as: operator(role), headers: held === undefined ? {} : { "if-none-match": held } });
+  const get = (path: string, cachedEtag?: string, role: "readonly" | "admin" = "admin") =>
+    api.call("GET", path, {
+      as: operator(role),
+      headers: cachedEtag === undefined ? {} : { "if-none-match": cachedEtag },
+    });
   const etagOf = async (path: string, role?: "readonly"): Promise<string> =>
     (await get(path, undefined, role)).headers.get("etag") ?? "";
   return { ...api, get, etagOf };
@@ -14,13 +17,13 @@ async function inService() {
 
 describe("If-None-Match", () => {
   test.each(["/v1/config", "/v1/config/schema", "/v1/openapi.json"])(
-    "%s was sent again to who held it",
+    "%s returns 304 when the ETag matches",
     async (path) => {
-      const { get, etagOf, call } = await inService();
+      const { get, etagOf, call } = await apiInService();
       const etag = await etagOf(path);
-      for (const held of [etag, `W/${etag}`, `"a,b", ${etag}`, `, ${etag} ,W/"b",`, "*"]) {
-        const { status, headers, text } = await get(path, held);
-        expect([held, status, headers.get("etag"), text]).toEqual([held, 304, etag, ""]);
+      for (const cachedEtag of [etag, `W/${etag}`, `"a,b", ${etag}`, `, ${etag} ,W/"b",`, "*"]) {
+        const { status, headers, text } = await get(path, cachedEtag);
+        expect([cachedEtag, status, headers.get("etag"), text]).toEqual([cachedEtag, 304, etag, ""]);
       }
       for (const other of ['"other"', '"*"', '"a,*,b"', etag.replaceAll('"', ""), `x${etag}`, ""]) {
         expect([other, (await get(path, other)).status]).toEqual([other, 200]);
@@ -29,8 +32,8 @@ describe("If-None-Match", () => {
     },
   );
 
-  test("after an apply the document is sent; a refusal is never a 304", async () => {
-    const { get, etagOf, state } = await inService();
+  test("returns the document again after an apply, and never turns an error into a 304", async () => {
+    const { get, etagOf, state } = await apiInService();
     const etag = await etagOf("/v1/config");
     recordBaseline(state, "role: single\n# changed\n");
     expect((await get("/v1/config", etag)).json["document"]).toContain("changed");
@@ -38,21 +41,21 @@ describe("If-None-Match", () => {
     expect((await call("GET", "/v1/config", { headers: { "if-none-match": "*" } })).status).toBe(404);
   });
 
-  test("the redacted document had the ETag of the whole one", async () => {
-    const { get, etagOf } = await inService();
+  test("gives the redacted and the full document different ETags", async () => {
+    const { get, etagOf } = await apiInService();
     const [whole, redacted] = [await etagOf("/v1/config"), await etagOf("/v1/config", "readonly")];
     expect((await get("/v1/config", redacted)).json["document"]).toBe("role: single\n");
     expect((await get("/v1/config", whole, "readonly")).json).toMatchObject({ document: "(redacted)", etag: whole });
     expect((await get("/v1/config", redacted, "readonly")).status).toBe(304);
   });
 
-  test("the audit has who was sent the document, and not who was told that it is the same", async () => {
-    const { get, etagOf, state } = await inService();
+  test("audits a read that returns the document, but not a 304", async () => {
+    const { get, etagOf, state } = await apiInService();
     await get("/v1/config", await etagOf("/v1/config"));
     expect(state.audit.last().map(({ route }) => route)).toEqual(["GET /v1/config"]);
   });
 
-  test("an apply with * is only for a node without a document", async () => {
+  test("accepts an apply with * only on a node without a document", async () => {
     const { call } = await fakeApi();
     const apply = () =>
       call("POST", "/v1/config", { json: { document: "role: single\n" }, headers: { "if-none-match": "*" } });
@@ -61,8 +64,8 @@ describe("If-None-Match", () => {
   });
 });
 
-test("If-Match takes the ETag that any role was given, until the next apply", async () => {
-  const { call, etagOf, state, applied } = await inService();
+test("If-Match accepts the ETag given to any role until the next apply", async () => {
+  const { call, etagOf, state, applied } = await apiInService();
   const etags = [await etagOf("/v1/config"), await etagOf("/v1/config", "readonly")];
   const apply = (etag: string) =>
     call("POST", "/v1/config", { json: { document: "role: single\n" }, headers: { "if-match": etag } });

@@ -1,4 +1,4 @@
-/** The bounds of the two doors, on real sockets with short limits. */
+/** Tests the limits of the TLS and Unix socket listeners on real sockets, with short timeouts. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { connect as connectTcp } from "node:net";
@@ -25,7 +25,7 @@ import { json } from "./problem.ts";
 const HEAD_MS = 700;
 const IDLE_MS = 2_500;
 const state = memoryState();
-const folder = mkdtempSync(join(tmpdir(), "corium-listener-"));
+const directory = mkdtempSync(join(tmpdir(), "corium-listener-"));
 let listener: Listener;
 let alice: KeyPair;
 let cancelled = 0;
@@ -85,7 +85,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await listener.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function client(credentials?: KeyPair, port = listener.port): Promise<TLSSocket> {
@@ -101,7 +101,7 @@ function client(credentials?: KeyPair, port = listener.port): Promise<TLSSocket>
   });
 }
 
-/** Everything that comes until the other end closes, or until `enough`. */
+/** Reads until the peer closes the connection or the text matches `enough`. */
 function readAll(socket: Socket, enough?: RegExp): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
@@ -121,8 +121,8 @@ const closesWithin = async (socket: Socket, ms: number): Promise<boolean> => {
 };
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nhost: n\r\n\r\n`;
 
-describe("who is there", () => {
-  test("an empty Host header and an absolute target are served; a certificate is known, a missing one too", async () => {
+describe("callers", () => {
+  test("serves an empty Host header and an absolute target, and identifies callers with and without a certificate", async () => {
     const known = await client(alice);
     known.write("GET /a HTTP/1.1\r\nhost: \r\n\r\n");
     expect(await readAll(known, /\}\n/)).toContain('"caller":"operator"');
@@ -133,7 +133,7 @@ describe("who is there", () => {
     stranger.destroy();
   });
 
-  test("who ends his half with the question gets the answer, and one who waits is seen to go", async () => {
+  test("responds to a client that half-closes after its request, and notices when a waiting client leaves", async () => {
     const quick = await client(alice);
     quick.end(get("/a"));
     expect(await readAll(quick)).toContain('"path":"/a"');
@@ -144,7 +144,7 @@ describe("who is there", () => {
   });
 });
 
-describe("odd requests", () => {
+describe("unusual requests", () => {
   const statusesOf = async (sent: string, enough?: RegExp): Promise<readonly string[]> => {
     const socket = await client(alice);
     socket.write(sent);
@@ -154,24 +154,27 @@ describe("odd requests", () => {
   };
   const POST = "POST /x HTTP/1.1\r\nhost: n\r\n";
 
-  test("a request was carried out, and answered with the refusal of what came behind it", async () => {
+  test("responds to a valid request before refusing the garbage that follows it", async () => {
     expect(await statusesOf(`${POST}content-length: 2\r\n\r\n{}garbage\r\n\r\n`)).toEqual(["200", "400"]);
     const badChunk = `${POST}transfer-encoding: chunked\r\n\r\nzz\r\n`;
     expect(await statusesOf(badChunk)).toEqual(["400"]);
     expect(await statusesOf(get("/a") + badChunk)).toEqual(["200", "400"]);
   });
 
-  test("a stream that had nothing to say sent no head", async () => {
+  test("sends the response headers of a stream that has no data yet", async () => {
     expect(await statusesOf(get("/quiet"), /\r\n\r\n/)).toEqual(["200"]);
   });
 
-  test.each(["connection: upgrade\r\nupgrade: h2c", "expect: more"])("a wish was not passed over: %j", async (wish) => {
-    expect(await statusesOf(`GET /a HTTP/1.1\r\nhost: n\r\n${wish}\r\n\r\n`, /\}\n/)).toEqual(["200"]);
-  });
+  test.each(["connection: upgrade\r\nupgrade: h2c", "expect: more"])(
+    "ignores an unsupported request header: %j",
+    async (header) => {
+      expect(await statusesOf(`GET /a HTTP/1.1\r\nhost: n\r\n${header}\r\n\r\n`, /\}\n/)).toEqual(["200"]);
+    },
+  );
 });
 
 describe("deadlines", () => {
-  test("of the handshake, of a head, of an idle connection", async () => {
+  test("close a stalled handshake, incomplete headers and an idle connection", async () => {
     const raw = connectTcp(listener.port, "127.0.0.1");
     const half = await client();
     half.write("GET / HT");
@@ -184,7 +187,7 @@ describe("deadlines", () => {
     expect(closed).toEqual([true, true, true]);
   }, 15_000);
 
-  test("a daemon that had stood still cut off good clients for being late, with ECONNRESET", async () => {
+  test("do not disconnect clients because the daemon itself was stalled", async () => {
     const [head, body] = [await client(alice), await client(alice)];
     head.write("GET /a HT");
     body.write("POST /b HTTP/1.1\r\nhost: n\r\ncontent-length: 3\r\n\r\na");
@@ -192,11 +195,11 @@ describe("deadlines", () => {
     await Bun.sleep(HEAD_MS / 10);
     Bun.sleepSync(HEAD_MS * 3);
     await Bun.sleep(HEAD_MS / 10);
-    const shaking = connect({ socket: plain, rejectUnauthorized: false });
-    shaking.write(get("/c"));
+    const lateHandshake = connect({ socket: plain, rejectUnauthorized: false });
+    lateHandshake.write(get("/c"));
     head.write("TP/1.1\r\nhost: n\r\n\r\n");
     body.write("bc");
-    const sockets = [head, body, shaking];
+    const sockets = [head, body, lateHandshake];
     expect(await Promise.all(sockets.map((socket) => readAll(socket, /\}\n/)))).toEqual([
       expect.stringContaining('"path":"/a"'),
       expect.stringContaining('"value":"abc"'),
@@ -205,7 +208,7 @@ describe("deadlines", () => {
     for (const socket of sockets) socket.destroy();
   }, 15_000);
 
-  test("that of the handshake ends with the handshake", async () => {
+  test("stop applying the handshake timeout once the handshake is done", async () => {
     const socket = await client(alice);
     socket.write(get("/wait"));
     await Bun.sleep(HEAD_MS * 2);
@@ -213,7 +216,7 @@ describe("deadlines", () => {
     socket.destroy();
   });
 
-  test("of a body, which is told before the connection ends", async () => {
+  test("report a body timeout before closing the connection", async () => {
     const socket = await client(alice);
     socket.write("POST /x HTTP/1.1\r\nhost: n\r\ncontent-length: 100\r\n\r\nabc");
     const text = await readAll(socket);
@@ -221,7 +224,7 @@ describe("deadlines", () => {
     expect(text.toLowerCase()).toContain("connection: close");
   });
 
-  test("of a reader that takes nothing", async () => {
+  test("cancel a stream whose client reads nothing", async () => {
     const socket = await client(alice);
     socket.pause();
     socket.write(get("/stream"));
@@ -232,8 +235,8 @@ describe("deadlines", () => {
   }, 15_000);
 });
 
-describe("sizes", () => {
-  test("a body is counted while it streams, with and without a length", async () => {
+describe("size limits", () => {
+  test("counts a body while it streams, with or without Content-Length", async () => {
     const known = await client(alice);
     known.write(`POST /x HTTP/1.1\r\nhost: n\r\ncontent-length: 2000\r\n\r\n${"x".repeat(2_000)}`);
     expect(await readAll(known, /\}\n/)).toContain('"error":"too-large"');
@@ -245,7 +248,7 @@ describe("sizes", () => {
     chunked.destroy();
   });
 
-  test("a long target, a large head and what is no HTTP were refused with 400 and no word of why", async () => {
+  test("refuses a long target, oversized headers and non-HTTP data with a specific status and reason", async () => {
     const withHeaders = (lines: string): string => `GET / HTTP/1.1\r\nhost: n\r\n${lines}\r\n`;
     const heads = [
       [get(`/${"y".repeat(17_000)}`), "414", "uri-too-long"],
@@ -258,9 +261,9 @@ describe("sizes", () => {
     for (const [head, status, reason] of heads) {
       const socket = await client();
       socket.write(head);
-      const [answered = "", body = ""] = (await readAll(socket)).split("\r\n\r\n");
-      expect(answered).toStartWith(`HTTP/1.1 ${status} `);
-      expect(answered).toContain(`content-length: ${body.length}\r\ncorium-version: `);
+      const [responseHead = "", body = ""] = (await readAll(socket)).split("\r\n\r\n");
+      expect(responseHead).toStartWith(`HTTP/1.1 ${status} `);
+      expect(responseHead).toContain(`content-length: ${body.length}\r\ncorium-version: `);
       expect(JSON.parse(body)).toEqual({ error: expect.any(String), reason });
     }
     const after = await client(alice);
@@ -270,8 +273,8 @@ describe("sizes", () => {
   });
 });
 
-describe("numbers", () => {
-  test("requests of one client at once are bounded, health is not, and one that goes away is noticed", async () => {
+describe("concurrency limits", () => {
+  test("limits concurrent requests per client, exempts health, and notices disconnects", async () => {
     const sockets = await Promise.all(Array.from({ length: 3 }, () => client(alice)));
     for (const socket of sockets) socket.write(get("/wait"));
     while (waiting < 3) await Bun.sleep(20);
@@ -284,7 +287,7 @@ describe("numbers", () => {
     while (waiting > 0) await Bun.sleep(20);
   });
 
-  test("strangers can't take the places kept for operators, nor push one out", async () => {
+  test("keeps unauthenticated clients from taking reserved connections or evicting an operator", async () => {
     while (listener.connectionCount() > 0) await Bun.sleep(20);
     const operator = await client(alice);
     const strangers = await Promise.all(Array.from({ length: 20 }, () => client().catch(() => undefined)));
@@ -300,18 +303,18 @@ describe("numbers", () => {
   });
 });
 
-test("the socket is root's alone from its first moment on, and takes over from a dead daemon", async () => {
-  const path = join(folder, "api.sock");
+test("creates the Unix socket for root only, replacing one left by a dead daemon", async () => {
+  const path = join(directory, "api.sock");
   writeFileSync(path, "left over");
   const local = await listenOnSocket({ path, handle });
   expect(statSync(path).mode & 0o777).toBe(0o600);
-  const answer = await fetch("http://localhost/a", { unix: path });
-  expect(await answer.text()).toContain('"caller":"local"');
+  const response = await fetch("http://localhost/a", { unix: path });
+  expect(await response.text()).toContain('"caller":"local"');
   await local.close();
 });
 
-test("a connection keeps its number for all of its requests, and a later one has a higher one, at either door", async () => {
-  const path = join(folder, "numbered.sock");
+test("numbers connections in order across both listeners, and keeps the number for every request", async () => {
+  const path = join(directory, "numbered.sock");
   const connections = countConnections();
   const local = await listenOnSocket({ path, handle, connections });
   const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: realRandom });
@@ -343,7 +346,7 @@ test("a connection keeps its number for all of its requests, and a later one has
   await Promise.all([local.close(), remote.close()]);
 });
 
-test("a body that came faster than it was taken was held in memory whole", async () => {
+test("applies backpressure to a body that arrives faster than it is consumed", async () => {
   const [socket, part] = [await client(alice), Buffer.alloc(1024 * 1024)];
   socket.write(`PUT /slow-disk HTTP/1.1\r\nhost: n\r\ncontent-length: ${64 * part.length}\r\n\r\n`);
   const sent = (async () => {

@@ -36,7 +36,7 @@ const node: NodeAnswer = {
   config: { state: "in-sync", reasons: [] },
 };
 
-test("a degraded array, a locked volume and a peer's last handshake are numbers", () => {
+test("exports a degraded array, a locked volume and a peer's last handshake", () => {
   const text = metricsOf(node);
   for (const line of [
     'corium_build_info{version="1.2.3",slot="A",kernel="6.12"} 1',
@@ -60,29 +60,29 @@ test("a degraded array, a locked volume and a peer's last handshake are numbers"
   expect(text).not.toContain("corium_kubernetes_active");
 });
 
-test("every line is one that Prometheus takes, and each family is told once", () => {
+test("emits only valid Prometheus lines and declares each metric family once", () => {
   const lines = metricsOf(node).trimEnd().split("\n");
   const label = '[a-z]+="(?:[^"\\\\]|\\\\.)*"';
   const sample = new RegExp(`^([a-z_]+)(?:\\{${label}(?:,${label})*\\})? [0-9.e+-]+$`);
-  const told = new Set<string>();
+  const declaredFamilies = new Set<string>();
   for (const line of lines) {
     const [, kind, name = ""] = /^# (HELP|TYPE) (\S+) /.exec(line) ?? [];
     if (kind === "HELP") {
-      expect(told.has(name)).toBe(false);
-      told.add(name);
-    } else if (kind === undefined) expect([...told].at(-1)).toBe(sample.exec(line)?.[1]);
+      expect(declaredFamilies.has(name)).toBe(false);
+      declaredFamilies.add(name);
+    } else if (kind === undefined) expect([...declaredFamilies].at(-1)).toBe(sample.exec(line)?.[1]);
   }
-  expect(told.size).toBeGreaterThan(12);
+  expect(declaredFamilies.size).toBeGreaterThan(12);
 });
 
-test("an add-on that fails can be seen by who watches many nodes", () => {
+test("exports the state of a failing add-on", () => {
   expect(metricsOf(node)).not.toContain("corium_addon_state");
   const addons = [{ name: "web", state: "failing", version: "1.0.0", problem: "not ready in time" }] as const;
   const line = 'corium_addon_state{addon="web",state="failing",version="1.0.0"} 1\n';
   expect(metricsOf({ ...node, addons })).toContain(line);
 });
 
-test("the hand-over of the CNI is 1 when GitOps has it; no line where there is none", () => {
+test("exports the CNI handover as 1 once GitOps owns it, and omits it if there is no handover", () => {
   expect(metricsOf(node)).not.toContain("corium_handover");
   const handover = { status: "True", reason: "HandedOver", message: "", since: "" } as const;
   expect(metricsOf({ ...node, handover })).toContain('corium_handover{reason="HandedOver"} 1\n');
@@ -90,7 +90,7 @@ test("the hand-over of the CNI is 1 when GitOps has it; no line where there is n
   expect(metricsOf({ ...node, handover: waiting })).toContain('corium_handover{reason="WaitingForArgoCD"} 0\n');
 });
 
-test("processor, memory, disks and sensors are numbers, and the system's filesystems stand among the mounts", () => {
+test("exports CPU, memory, disk and sensor usage, and lists system filesystems as mounts", () => {
   const usage = {
     processor: { count: 2, busySeconds: 2.5, load: [0.5, 1, 2] },
     memory: { totalBytes: 8, availableBytes: 3 },

@@ -16,14 +16,14 @@ beforeAll(async () => {
   pem = (await mintAuthority({ commonName: "ops", nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
 });
 
-interface Watched {
+interface RunningWatch {
   readonly api: FakeApi;
   readonly ended: Promise<boolean>;
   readonly looks: () => number;
   readonly stop: () => void;
 }
 
-async function watch(text?: string, prepare?: (state: State) => void): Promise<Watched> {
+async function watch(text?: string, prepare?: (state: State) => void): Promise<RunningWatch> {
   const api = await fakeApi();
   prepare?.(api.state);
   if (text !== undefined) api.fake.put("/etc/corium/config.yaml", text);
@@ -39,13 +39,13 @@ async function watch(text?: string, prepare?: (state: State) => void): Promise<W
   return { api, ended, looks: () => looks, stop: () => stopping.abort() };
 }
 
-/** Some of the fake machine's time, which passes as fast as it is asked for. */
-const pass = (): Promise<void> => Bun.sleep(30);
+/** Lets some fake time pass. The fake clock advances as fast as code sleeps on it. */
+const letTimePass = (): Promise<void> => Bun.sleep(30);
 const withCa = (): string => `role: single\napi:\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n`;
 
-test("a CA in the document claims the node, and the code leaves the consoles", async () => {
+test("a CA in the document claims the node and removes the claim code from the consoles", async () => {
   const { api, ended, stop } = await watch(withCa());
-  await pass();
+  await letTimePass();
   stop();
   expect(await ended).toBe(false);
   expect(api.state.claim.get()).toMatchObject({ by: "document" });
@@ -53,27 +53,27 @@ test("a CA in the document claims the node, and the code leaves the consoles", a
   expect(api.state.events.last().map(({ kind }) => kind)).toEqual(["claimed"]);
 });
 
-test("after re-keying the lost CA in the document claims nothing, and the code stays on the consoles", async () => {
+test("after re-keying, the lost CA in the document does not claim the node and the code stays", async () => {
   const { api, ended, stop } = await watch(withCa(), (state) => {
     state.claim.record({ operatorCA: pem, fingerprint: "SHA256:lost", atMs: 1, by: "document" });
     reKey(state, 2);
   });
-  await pass();
+  await letTimePass();
   api.fake.put("/etc/corium/config.yaml", `${withCa()}# touched\n`);
-  await pass();
+  await letTimePass();
   expect(api.state.claim.get()).toBeUndefined();
   expect(fakeCode(api.fake)).not.toBe("");
   stop();
   expect(await ended).toBe(false);
 });
 
-test("a document written later is seen; one that stays is looked at once", async () => {
+test("picks up a document written later, and reads an unchanged one only once", async () => {
   const { api, ended, looks, stop } = await watch();
-  await pass();
+  await letTimePass();
   expect(looks()).toBe(1);
   expect(fakeCode(api.fake)).not.toBe("");
   api.fake.put("/etc/corium/config.yaml", "role: single\napi: {enabled: true, insecure: true}\n");
-  await pass();
+  await letTimePass();
   expect(fakeCode(api.fake)).toBe("");
   expect(looks()).toBe(2);
   api.fake.put("/etc/corium/config.yaml", "role: single\napi: {enabled: false}\n");
@@ -81,16 +81,16 @@ test("a document written later is seen; one that stays is looked at once", async
   stop();
 });
 
-test("one that claims by somebody else's hand ends the code too", async () => {
+test("removes the claim code when another process claims the node", async () => {
   const { api, ended, stop } = await watch();
   api.state.claim.record({ operatorCA: pem, fingerprint: "SHA256:x", atMs: 1, by: "document" });
-  await pass();
+  await letTimePass();
   expect(fakeCode(api.fake)).toBe("");
   stop();
   expect(await ended).toBe(false);
 });
 
-test("a state disk that is full when the time is noted ended the daemon", async () => {
+test("keeps running when a full disk prevents recording the time", async () => {
   let tries = 0;
   const { api, ended, stop } = await watch("role: single\n", (state) => {
     Object.assign(state.meta, {
@@ -101,12 +101,12 @@ test("a state disk that is full when the time is noted ended the daemon", async 
     });
   });
   api.fake.put("/run/systemd/timesync/synchronized", "");
-  while (tries < 2) await pass();
+  while (tries < 2) await letTimePass();
   stop();
   expect(await ended).toBe(false);
 });
 
-test("an API that was turned off stays off when the CA in the token that the node joined with has ended", async () => {
+test("a disabled API stays disabled after the CA in the node's join token has expired", async () => {
   const { state, fake, services } = await fakeApi();
   const token = joinToken("kubelet-bootstrap", pem);
   const off = `role: worker\ncluster: {endpoint: 192.0.2.10}\njoin: {token: "${token}"}\napi: {enabled: false}\n`;

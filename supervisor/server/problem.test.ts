@@ -3,7 +3,7 @@ import { changedBundle } from "../../lib/bundle/parse.ts";
 import { inOneLine } from "../../lib/core/app-error.ts";
 import { sentence } from "./problem.ts";
 
-test.each([sentence, inOneLine])("a tool's full stop stood in the middle of a message", (inWords) => {
+test.each([sentence, inOneLine])("drops the full stop of a tool's output in the middle of a message", (format) => {
   const error = changedBundle(["veritysetup: Verification of data area failed."]);
-  expect(inWords(error)).toContain("data area failed; fetch the file again");
+  expect(format(error)).toContain("data area failed; fetch the file again");
 });

@@ -1,4 +1,6 @@
-/** `api.listen` and `api.allowFrom` on a real listener. All of 127.0.0.0/8 is this machine's, and stands for a network. */
+/**
+ * Tests `api.listen` and `api.allowFrom` on a real listener. All of 127.0.0.0/8 is local, so it can simulate a network.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { Socket } from "node:net";
 import { connect } from "node:tls";
@@ -26,40 +28,40 @@ const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: rea
 const listener = await listenOnTls({ ...server, port: 0, door: () => ({ kind: "unclaimed" }), handle });
 afterAll(() => listener.close());
 
-async function ask(from: string, at: string, path = "/v1/node"): Promise<string> {
+async function request(from: string, at: string, path = "/v1/node"): Promise<string> {
   const plain = new Socket();
   await new Promise<void>((done) => plain.connect({ host: at, port: listener.port, localAddress: from }, done));
   const socket = connect({ socket: plain, rejectUnauthorized: false });
   socket.write(`GET ${path} HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n`);
   let text = "";
-  for await (const piece of socket) text += String(piece);
+  for await (const chunk of socket) text += String(chunk);
   return text;
 }
 
-const BOTH = "listen 127.0.0.2\nallowFrom 127.0.1.0/24\n";
-const LOST = "listen 192.0.2.9\nallowFrom 127.0.1.0/24\n";
+const LISTEN_AND_ALLOW = "listen 127.0.0.2\nallowFrom 127.0.1.0/24\n";
+const LISTEN_ON_LOST_ADDRESS = "listen 192.0.2.9\nallowFrom 127.0.1.0/24\n";
 
 test.each([
   ["", "127.0.2.5", "127.0.0.3", "in reach"],
-  [BOTH, "127.0.1.5", "127.0.0.2", "in reach"],
-  [BOTH, "127.0.2.5", "127.0.0.2", "api.allowFrom does not have 127.0.2.5"],
-  [BOTH, "127.0.1.5", "127.0.0.3", "api.listen does not have"],
-  [BOTH, "127.0.0.1", "127.0.0.1", "excepted"],
-  [LOST, "127.0.1.5", "127.0.0.3", "excepted"],
-  [LOST, "127.0.2.5", "127.0.0.3", "api.allowFrom does not have"],
-])("with %j a call from %s at %s: %s", async (file, from, at, words) => {
+  [LISTEN_AND_ALLOW, "127.0.1.5", "127.0.0.2", "in reach"],
+  [LISTEN_AND_ALLOW, "127.0.2.5", "127.0.0.2", "api.allowFrom does not have 127.0.2.5"],
+  [LISTEN_AND_ALLOW, "127.0.1.5", "127.0.0.3", "api.listen does not have"],
+  [LISTEN_AND_ALLOW, "127.0.0.1", "127.0.0.1", "excepted"],
+  [LISTEN_ON_LOST_ADDRESS, "127.0.1.5", "127.0.0.3", "excepted"],
+  [LISTEN_ON_LOST_ADDRESS, "127.0.2.5", "127.0.0.3", "api.allowFrom does not have"],
+])("with %j a call from %s at %s: %s", async (file, from, at, expected) => {
   fake.put(REACH_FILE, file);
-  expect(await ask(from, at)).toContain(words);
+  expect(await request(from, at)).toContain(expected);
 });
 
-test("other nodes need no entry", async () => {
-  fake.put(REACH_FILE, BOTH);
-  expect(await ask("127.0.2.5", "127.0.0.3", GREETING_PATH)).toContain("excepted");
+test("admits other nodes without an allowFrom entry", async () => {
+  fake.put(REACH_FILE, LISTEN_AND_ALLOW);
+  expect(await request("127.0.2.5", "127.0.0.3", GREETING_PATH)).toContain("excepted");
   const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as Wire;
   expect((await handle(asked("GET", "/v1/backup-store"), wire)).status).toBe(200);
 });
 
-test("limits that shut everybody out cost a reset: after re-keying they rest until they let an operator in", async () => {
+test("suspends the address limits after re-keying until they admit an operator", async () => {
   fake.put(REACH_FILE, "allowFrom 198.51.100.0/24\n");
   const reKeyed = withinReach(echo, { ...ports, wasReKeyed: true });
   const call = async (kind: Caller["kind"], address: string) =>
@@ -72,7 +74,7 @@ test("limits that shut everybody out cost a reset: after re-keying they rest unt
   expect(await call("operator", "192.0.2.8")).toContain("api.allowFrom does not have");
 });
 
-test("a first document that would lock its sender out is refused", () => {
+test("refuses a first document that would lock out its sender", () => {
   const { document } = parseDocument("api: {allowFrom: [192.0.2.0/24, 'fe80::/64']}", { nowMs: 0 });
   const statusFor = (address: string) => refuseLockOut(document, { address } as Wire)?.status;
   expect(["192.0.2.7", "fe80::1%eno1", "", "198.51.100.7"].map(statusFor)).toEqual([

@@ -1,4 +1,7 @@
-/** What is answered from memory is never the world before a change. A second connection stands for another process. */
+/**
+ * Tests that cached responses never show the state from before a change. A second database connection simulates another
+ * process.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -17,11 +20,11 @@ import { inService, machine, nothing, statusOf } from "../../test/support/status
 import { createDoor, localCaller } from "./caller.ts";
 import { readNow } from "./listener.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "corium-remembered-"));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), "corium-remembered-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 function twoConnections(): readonly [ours: State, theirs: State] {
-  const paths = nodePaths(mkdtempSync(join(folder, "state-")));
+  const paths = nodePaths(mkdtempSync(join(directory, "state-")));
   const open = (): State => {
     const opened = openState(paths);
     if (!opened.ok) throw new Error(opened.error.message);
@@ -30,7 +33,7 @@ function twoConnections(): readonly [ours: State, theirs: State] {
   return [open(), open()];
 }
 
-const broken = (code: string) => (): never => {
+const throwsSqliteError = (code: string) => (): never => {
   throw Object.assign(new Error("the disk fails"), { code });
 };
 
@@ -55,61 +58,61 @@ test.each<[string, (state: State) => void, object]>([
     (state) => state.meta.raiseTimeFloor(Date.parse(alice.validTo)),
     { error: { code: "certificate-expired" } },
   ],
-])("%s counts from the very next request, whichever process wrote it", async (_, write, verdict) => {
+])("%s takes effect on the next request, whichever process wrote it", async (_, write, verdict) => {
   for (const writer of [0, 1] as const) {
     const states = twoConnections();
     states[0].claim.record(claimOf(ca));
-    const door = createDoor(states[0], host.clock);
+    const authenticate = createDoor(states[0], host.clock);
     const connection = { certificate: alice.raw, address: "" };
-    expect([door(connection).kind, door(connection).kind]).toEqual(["operator", "operator"]);
+    expect([authenticate(connection).kind, authenticate(connection).kind]).toEqual(["operator", "operator"]);
     write(states[writer]);
     // As in the listener, the next request is read in another round of the event loop.
     await new Promise(setImmediate);
-    expect(door(connection)).toMatchObject(verdict);
+    expect(authenticate(connection)).toMatchObject(verdict);
   }
 });
 
-test("a database that can't be read any more is no remembered yes", () => {
+test("does not reuse a cached authentication once the database is unreadable", () => {
   const state = { ...twoConnections()[0] };
   state.claim.record(claimOf(ca));
-  const door = createDoor(state, host.clock);
+  const authenticate = createDoor(state, host.clock);
   const connection = { certificate: alice.raw, address: "" };
-  expect(door(connection).kind).toBe("operator");
-  state.revision = broken("SQLITE_IOERR");
-  expect(door(connection)).toMatchObject({ kind: "undecided", error: { code: "state" } });
+  expect(authenticate(connection).kind).toBe("operator");
+  state.revision = throwsSqliteError("SQLITE_IOERR");
+  expect(authenticate(connection)).toMatchObject({ kind: "undecided", error: { code: "state" } });
 });
 
-test("a claim that was taken back with its transaction is not remembered", () => {
+test("does not cache a claim whose transaction was rolled back", () => {
   const [state] = twoConnections();
-  const door = createDoor(state, host.clock);
+  const authenticate = createDoor(state, host.clock);
   const connection = { certificate: alice.raw, address: "" };
   const claimAndFail = (): never => {
     state.claim.record(claimOf(ca));
-    throw new Error(door(connection).kind);
+    throw new Error(authenticate(connection).kind);
   };
   expect(() => state.transaction(claimAndFail)).toThrow("operator");
-  expect(door(connection).kind).toBe("unclaimed");
+  expect(authenticate(connection).kind).toBe("unclaimed");
 });
 
 async function node(state: State) {
-  let looks = 0;
+  let collections = 0;
   const own = machine();
-  const hardware = async () => ({ cores: (looks += 1) });
+  const hardware = async () => ({ cores: (collections += 1) });
   const status = statusOf(state, { host: own, collectors: { ...nothing, hardware } });
   const api = await fakeApi({ state, status: { ...status, disks: async () => ok([]) } });
   const get = (path: string, more: CallOptions = {}) => api.call("GET", path, { as: operator("readonly"), ...more });
-  /** Which look has answered. */
+  /** Returns the sequence number of the status collection that produced the response. */
   const look = async (more?: CallOptions) => ((await get("/v1/node", more)).json["machine"] as { cores: number }).cores;
   return { api, get, look, clock: own.clock };
 }
 
 const begin = (state: State): string => {
-  const begun = state.operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
-  if (!begun.ok) throw new Error("busy");
-  return begun.value.id;
+  const started = state.operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
+  if (!started.ok) throw new Error("busy");
+  return started.value.id;
 };
 
-test("a status is remembered for a second, but not for the node's own programs or who says no-cache", async () => {
+test("caches the status for a second, except for local callers and no-cache requests", async () => {
   const { look, clock } = await node(twoConnections()[0]);
   expect([await look(), await look()]).toEqual([1, 1]);
   await clock.sleep(RECENT_MS);
@@ -118,7 +121,7 @@ test("a status is remembered for a second, but not for the node's own programs o
   expect(await look({ headers: { "cache-control": "No-Cache" } })).toBe(4);
 });
 
-test("status, health and configuration show at once what another process has recorded", async () => {
+test("status, health and config immediately show what another process has recorded", async () => {
   const [ours, theirs] = twoConnections();
   const { get } = await node(ours);
   const seen = async () => [
@@ -141,9 +144,9 @@ test("status, health and configuration show at once what another process has rec
   expect(await operation()).toBeUndefined();
 });
 
-test("the end of an operation that a full disk could not take ends the remembered status too", async () => {
+test("invalidates the cached status when an operation ends, even if a full disk prevents recording it", async () => {
   const [ours] = twoConnections();
-  const full = { ...ours, operations: { ...ours.operations, end: broken("SQLITE_FULL") } };
+  const full = { ...ours, operations: { ...ours.operations, end: throwsSqliteError("SQLITE_FULL") } };
   const state = steadyState(full, { clock: { sleep: () => new Promise(() => {}) }, say: () => {} });
   const { get } = await node(state);
   const id = begin(state);
@@ -152,29 +155,29 @@ test("the end of an operation that a full disk could not take ends the remembere
   expect((await get("/v1/node")).json).not.toHaveProperty("operation");
 });
 
-test("so does a changing request, even where nothing of it could be recorded", async () => {
+test("invalidates the cached status on a changing request, even if nothing could be recorded", async () => {
   const [ours] = twoConnections();
-  const { api, look } = await node({ ...ours, audit: { ...ours.audit, add: broken("SQLITE_FULL") } });
+  const { api, look } = await node({ ...ours, audit: { ...ours.audit, add: throwsSqliteError("SQLITE_FULL") } });
   expect(await look()).toBe(1);
   expect((await api.call("POST", "/v1/services/k0scontroller/restart")).status).toBe(503);
   expect(await look()).toBe(2);
 });
 
-test("each admin who reads the document is in the audit before he has it, and gets none where that fails", async () => {
+test("audits each admin's read of the document before responding, and refuses the read if auditing fails", async () => {
   const [ours, theirs] = twoConnections();
   inService(ours);
   const audit = { ...ours.audit };
   const { get } = await node({ ...ours, audit });
   const read = (name: string) => get("/v1/config", { as: operator("admin", name) });
-  const rowsAtAnswer = async (name: string) => [(await read(name)).status, theirs.audit.last().length];
-  expect((await Promise.all(["a", "b"].map(rowsAtAnswer))).flat()).toEqual([200, 2, 200, 2]);
+  const auditRowsAtResponse = async (name: string) => [(await read(name)).status, theirs.audit.last().length];
+  expect((await Promise.all(["a", "b"].map(auditRowsAtResponse))).flat()).toEqual([200, 2, 200, 2]);
   expect((await get("/v1/config")).json["document"]).toBe("(redacted)");
-  audit.add = broken("SQLITE_FULL");
+  audit.add = throwsSqliteError("SQLITE_FULL");
   expect((await read("c")).status).toBe(503);
 });
 
-test("a file that requests are judged by counts as it is now: written in place, replaced, removed or unreadable", () => {
-  const path = join(folder, "reach");
+test("reads the current content of an access rule file, whether rewritten, replaced, removed or unreadable", () => {
+  const path = join(directory, "reach");
   for (const text of ["allowFrom 192.0.2.1/32\n", "allowFrom 192.0.2.2/32\n"]) {
     writeFileSync(path, text);
     expect(readNow(path)).toBe(text);
@@ -183,5 +186,5 @@ test("a file that requests are judged by counts as it is now: written in place, 
   renameSync(`${path}.new`, path);
   expect(readNow(path)).toBe("listen 192.0.2.3\n");
   rmSync(path);
-  expect([readNow(path), readNow(folder)]).toEqual(["", undefined]);
+  expect([readNow(path), readNow(directory)]).toEqual(["", undefined]);
 });

@@ -26,21 +26,21 @@ const enroll = (api: FakeApi, json: object): Promise<FakeAnswer> =>
   });
 const apply = (api: FakeApi, json: object, query = ""): Promise<FakeAnswer> =>
   api.call("POST", `/v1/config${query}`, { as: operator("admin"), json });
-const told = ({ state }: FakeApi): string =>
+const recordedOutput = ({ state }: FakeApi): string =>
   JSON.stringify([state.audit.last(), state.events.last(), state.operations.list(), state.documents.list()]);
 
-describe("a document names files that nothing could write", () => {
-  test("they come with the claim, and are there before the document", async () => {
+describe("secret files that a document references", () => {
+  test("can be sent with the claim, and are written before the document", async () => {
     const api = await fakeApi();
     const answer = await enroll(api, { document, secrets: { vrrp: "harbour1" } });
     expect(answer.status).toBe(200);
     expect([api.fake.text(VRRP), api.fake.node(VRRP)?.mode]).toEqual(["harbour1", 0o600]);
     const writes = api.fake.calls.filter((call) => call.startsWith("files.write /etc/corium/"));
     expect(writes).toEqual([`files.write ${VRRP}`, `files.write ${CONFIG}`]);
-    expect(answer.text + told(api)).not.toContain("harbour1");
+    expect(answer.text + recordedOutput(api)).not.toContain("harbour1");
   });
 
-  test("they come with a document before bootstrap; a dry run says which are missing and stores none", async () => {
+  test("can be sent with a document before bootstrap, and a dry run lists the missing ones without storing any", async () => {
     const api = await fakeApi();
     const planned = await apply(api, { document, secrets: {} }, "?dryRun=true");
     expect(planned.json).toMatchObject({ status: "planned", missingSecrets: ["vrrp"] });
@@ -50,10 +50,10 @@ describe("a document names files that nothing could write", () => {
     expect(answer.json).toMatchObject({ status: "applied", secrets: ["vrrp"] });
     expect([api.fake.text(VRRP), api.fake.text(CONFIG)]).toEqual(["harbour1", document]);
     expect((await apply(api, { document }, "?dryRun=true")).json["missingSecrets"]).toBeUndefined();
-    expect(answer.text + told(api)).not.toContain("harbour1");
+    expect(answer.text + recordedOutput(api)).not.toContain("harbour1");
   });
 
-  test("alone they reach a node that waits for one, also while it bootstraps", async () => {
+  test("can be sent without a document, even during bootstrap", async () => {
     const api = await fakeApi();
     api.bootstrap = "running";
     const both = await apply(api, { document, secrets: { vrrp: "harbour1" } });
@@ -65,9 +65,9 @@ describe("a document names files that nothing could write", () => {
   });
 });
 
-test("what can't be a secret is refused with its name, and never with what is in it", async () => {
+test("refuses an invalid secret without revealing its content", async () => {
   const api = await fakeApi();
-  const tries: readonly (readonly [object, string])[] = [
+  const cases: readonly (readonly [object, string])[] = [
     [{ "../config.yaml": "hunter2" }, "secret-name"],
     [{ ".begun": "hunter2" }, "secret-name"],
     [{ "a/b": "hunter2" }, "secret-name"],
@@ -75,17 +75,17 @@ test("what can't be a secret is refused with its name, and never with what is in
     [{ vrrp: "hunter2".repeat(10_000) }, "secret-size"],
     [Object.fromEntries(Array.from({ length: 33 }, (_, at) => [`s${at}`, "hunter2"])), "secret-count"],
   ];
-  for (const [secrets, reason] of tries) {
+  for (const [secrets, reason] of cases) {
     for (const answer of [await enroll(api, { secrets }), await apply(api, { document, secrets })]) {
       expect([answer.status, answer.json["reason"]]).toEqual([400, reason]);
-      expect(answer.text + told(api)).not.toContain("hunter2");
+      expect(answer.text + recordedOutput(api)).not.toContain("hunter2");
     }
   }
   expect(api.fake.paths("/etc/corium/")).toEqual([]);
   expect(api.state.claim.get()).toBeUndefined();
 });
 
-test("a node in service has them while it applies, and its old ones back when that fails", async () => {
+test("stores new secrets for an apply in service, and restores the old ones if it fails", async () => {
   const seen: unknown[] = [];
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [] };
   let isGood = false;
@@ -112,7 +112,7 @@ test("a node in service has them while it applies, and its old ones back when th
   ]);
 });
 
-test("a dry run in service asks for the key file of a new peer, and for no secret that the apply does not read", async () => {
+test("a dry run in service requests the key file of a new peer, but no secret that the apply does not read", async () => {
   const peer = (n: number): string =>
     `{ publicKey: "${Buffer.alloc(32, n).toString("base64")}", allowedIPs: [10.9.${n}.2/32], presharedKeyFrom: { file: /etc/corium/secrets/peer${n} } }`;
   const withPeers = (...peers: readonly number[]): string => `role: single
@@ -124,13 +124,13 @@ wireguard:
   const { apply: gate } = (await fakeApi()).services;
   const api = await fakeApi({ apply: { ...gate, apply: (request) => serveApply(dependencies, request) } });
   recordBaseline(api.state, withPeers(1));
-  const asked = async (...peers: readonly number[]): Promise<unknown> => {
+  const planFor = async (...peers: readonly number[]): Promise<unknown> => {
     const { json } = await apply(api, { document: withPeers(...peers) }, "?dryRun=true");
     return [json["status"], json["missingSecrets"]];
   };
-  expect(await asked(1)).toEqual(["unchanged", undefined]);
-  expect(await asked(2)).toEqual(["planned", ["peer2"]]);
-  expect(await asked(2, 1)).toEqual(["planned", ["peer2"]]);
+  expect(await planFor(1)).toEqual(["unchanged", undefined]);
+  expect(await planFor(2)).toEqual(["planned", ["peer2"]]);
+  expect(await planFor(2, 1)).toEqual(["planned", ["peer2"]]);
   api.fake.put("/etc/corium/secrets/peer2", "a key");
-  expect(await asked(2)).toEqual(["planned", undefined]);
+  expect(await planFor(2)).toEqual(["planned", undefined]);
 });

@@ -8,7 +8,10 @@ import type { State } from "../../state/open.ts";
 import { reportAutomatic } from "../upgrade/auto/report.ts";
 import { readBooted } from "../upgrade/slots.ts";
 
-/** Undefined where no upgrade timer runs. During a trial the choice is still that of the release that the node keeps to. */
+/**
+ * Reports the status of automatic upgrades, or undefined if no upgrade timer runs. During a trial boot, the choice of
+ * release is still based on the release that the node would roll back to.
+ */
 export async function readAutomatic(
   { host, state, boot }: { readonly host: Host; readonly state: State; readonly boot?: BootFacts },
   document: Document | undefined,

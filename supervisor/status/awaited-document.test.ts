@@ -11,25 +11,28 @@ const PEER = '{publicKey: "QElQLbksojQsP5LaxdbefIXbXfVAeltJls458u+36Cc=", allowe
 const documentWith = (peers: string): string =>
   `role: single\nwireguard: [{name: wg0, address: 10.9.0.1/24, listenPort: 51820, generateKey: true, peers: [${peers}]}]\n`;
 
-test("until it was confirmed, a new peer was 'unknown' and a removed one 'missing'", async () => {
-  const one = gateService(documentWith(""), undefined, { isInMemory: true });
-  for (const program of ["wg", "ip", "systemctl"]) one.fake.programs.set(program, () => "");
-  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => {}) };
+test("reports the overlay against the pending document while an apply awaits confirmation", async () => {
+  const service = gateService(documentWith(""), undefined, { isInMemory: true });
+  for (const program of ["wg", "ip", "systemctl"]) service.fake.programs.set(program, () => "");
+  const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   const peerCounts: unknown[] = [];
   const overlay: Collectors["overlay"] = async (document) => {
     peerCounts.push(document?.wireguard[0]?.peers.length);
     return [];
   };
-  const status = statusOf(one.state(), { host: one.fake, collectors: { ...nothing, overlay } });
+  const status = statusOf(service.state(), { host: service.fake, collectors: { ...nothing, overlay } });
   const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
   for (const [peers, word] of [
     [PEER, "confirm"],
     ["", "take-back"],
   ] as const) {
-    const made = await serveApply(dependencies, { ...request, text: documentWith(peers) });
-    if (made.kind === "refused") throw new Error(JSON.stringify(made.body));
+    const outcome = await serveApply(dependencies, { ...request, text: documentWith(peers) });
+    if (outcome.kind === "refused") throw new Error(JSON.stringify(outcome.body));
     await status.node();
-    await resumeApply(dependencies, made.answer.operation ?? "", { word, teller: { connection: 1, isOfNewCa: false } });
+    await resumeApply(dependencies, outcome.answer.operation ?? "", {
+      word,
+      teller: { connection: 1, isOfNewCa: false },
+    });
     await status.node();
   }
   expect(peerCounts).toEqual([1, 1, 0, 1]);

@@ -25,7 +25,7 @@ async function digest(text: string, key: string | undefined): Promise<string | u
   return readClusterDigest(host, parseDocument(text, { nowMs: 0 }).document);
 }
 
-test("equal on two controllers that say the same of the cluster, whatever else they are", async () => {
+test("is equal on two controllers with the same cluster-wide settings", async () => {
   const one = await digest(first, "key of the CA");
   expect(one).toMatch(/^[0-9a-f]{64}$/);
   expect(await digest(second, "key of the CA")).toBe(one ?? "");
@@ -35,27 +35,27 @@ test.each([
   ["hunter2", "hunter3"],
   ["kind: B", "kind: C"],
   ["ingress, chart", "egress, chart"],
-])("another %s makes another digest", async (from, to) => {
+])("changes when %s changes", async (from, to) => {
   expect(await digest(first.replace(from, to), "key")).not.toBe((await digest(first, "key")) ?? "");
 });
 
-test("names that only one controller's certificate has show in the digest", async () => {
+test("changes when the subject alternative names differ", async () => {
   expect(await digest(first.replace("[api.example.com]", "[]"), "key")).not.toBe((await digest(first, "key")) ?? "");
 });
 
-test("a reader can't try passwords against it: it is keyed with what only controllers have", async () => {
+test("is keyed with the CA key, so that a reader cannot test password guesses against it", async () => {
   expect(await digest(first, "key of another CA")).not.toBe((await digest(first, "key of the CA")) ?? "");
   expect(await digest(first, undefined)).toBeUndefined();
 });
 
-test("a worker has none", async () => {
+test("is undefined on a worker", async () => {
   const worker = parseDocument("role: controller\n", { nowMs: 0 }).document;
   if (worker === undefined) throw new Error("not valid");
   const host = fakeHost({ files: { [CLUSTER_KEY]: "key" } });
   expect(await readClusterDigest(host, { ...worker, role: "worker" })).toBeUndefined();
 });
 
-test("a handed-over stack is the same to all controllers, whether they have dropped it or not", async () => {
+test("ignores a handed-over stack, whether or not the document still lists it", async () => {
   const network = "network: {cni: custom, handover: {mode: manual, stack: cni}}\n";
   const stack = `manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]\n`;
   const read = (text: string, handedOver?: string) => {
@@ -65,6 +65,6 @@ test("a handed-over stack is the same to all controllers, whether they have drop
   };
   const [kept, dropped] = [network + stack, "network: {cni: custom}\n"];
   expect(await read(kept, "cni")).toBe((await read(dropped, "cni")) ?? "");
-  // One that has not handed over yet applies it when it leads.
+  // A controller that has not handed over yet still applies the stack when it becomes leader.
   expect(await read(kept)).not.toBe((await read(kept, "cni")) ?? "");
 });

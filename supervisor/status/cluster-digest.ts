@@ -1,14 +1,20 @@
-/** What a status says of the cluster-wide part of the document: the same on every controller that says the same. */
+/**
+ * The cluster digest summarizes the cluster-wide part of a document. It is equal on all controllers whose documents
+ * agree.
+ */
 import { clusterDigest } from "../../apply/cluster-content.ts";
 import type { Document } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-/** Every controller of a cluster has it, and nobody who may only look. */
+/** The cluster CA's private key, used to key the digest. Every controller has it, and no readonly user does. */
 export const CLUSTER_KEY = `${K0S_DATA}/pki/ca.key`;
 
-/** Absent on workers, and until k0s has made or fetched its CA. */
+/**
+ * Returns a keyed digest of the document's cluster-wide settings. It is undefined on workers, and until k0s has created
+ * or fetched its CA.
+ */
 export async function readClusterDigest(
   host: Host,
   document: Document | undefined,

@@ -1,4 +1,4 @@
-/** The domains' reports as `NodeAnswer` has them. */
+/** Creates the collectors that report each subsystem's status in the format of `NodeAnswer`. */
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { readMounts } from "../../disks/read-inventory.ts";
 import { joinSystem, systemArrays } from "../../boot/mirror/report.ts";
@@ -34,9 +34,9 @@ export function nodeCollectors(
     readonly hardware: Collectors["hardware"];
     readonly volumes: Pick<Volumes, "read">;
     readonly identities: ReadIdentities;
-    /** What was found out about peers of overlays over time. */
+    /** Returns what the overlay watch has learned about the peers over time. */
     readonly peers: () => OverlayMemory;
-    /** What was found out about the virtual address. */
+    /** Returns what the virtual IP watch has learned. */
     readonly vip: () => VipMemory;
     readonly boot?: BootFacts;
   },
@@ -56,7 +56,7 @@ export function nodeCollectors(
             ...(spec === undefined ? {} : { level: `raid${spec.level}`, memberCount: spec.devices.length }),
           };
         });
-      // Who is who among the disks is asked of every disk: not for nothing.
+      // Reading the disk identities queries every disk, so skip it when there are no arrays.
       if (system.length + wanted.length === 0) return [];
       const disks = await identities();
       const reports = await readArrays(host, [...system, ...wanted], disks);

@@ -17,7 +17,7 @@ import { bootstrap } from "../first-boot/bootstrap.ts";
 import { type ConfigFacts, configReader, type ConfigWorld } from "./config-status.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const paths = nodePaths();
@@ -52,7 +52,7 @@ const MANIFEST = `manifests:
           stringData: { user: in-the-manifest }
 `;
 
-interface Node {
+interface TestNode {
   readonly host: FakeHost;
   readonly state: State;
   readonly look: (facts?: Partial<ConfigFacts>) => Promise<readonly ConfigReason[]>;
@@ -65,8 +65,8 @@ function documentOf(text: string): Document {
   return document;
 }
 
-/** In service with this document, and as it was made. */
-function node(text: string, more: Partial<Baseline> & Pick<ConfigWorld, "renderVersion"> = {}): Node {
+/** Creates a node in service with this document, with all files and units as they were rendered. */
+function createNode(text: string, more: Partial<Baseline> & Pick<ConfigWorld, "renderVersion"> = {}): TestNode {
   const { renderVersion, ...recorded } = more;
   const state = memoryState();
   const host = fakeHost({ files: { "/etc/corium/vrrp": `${PASS}\n`, [paths.config]: text } });
@@ -111,8 +111,8 @@ function node(text: string, more: Partial<Baseline> & Pick<ConfigWorld, "renderV
 const codes = (reasons: readonly ConfigReason[]): readonly string[] =>
   reasons.map(({ code, class: effect }) => (effect === undefined ? code : `${code} ${effect}`));
 
-test("a recorded document that this release does not take is told, and not in-sync", async () => {
-  const { state, look, found, host } = node(PLAIN);
+test("reports a recorded document that this release rejects as pending", async () => {
+  const { state, look, found, host } = createNode(PLAIN);
   const text = `${PLAIN}flavour: mint\n`;
   recordBaseline(state, text, { k0sVersion: K0S, renderVersion: RENDER_VERSION, rendered: {}, secretFingerprints: {} });
   host.put(paths.config, text);
@@ -123,11 +123,11 @@ test("a recorded document that this release does not take is told, and not in-sy
   expect(reason?.message).toContain("flavour");
 });
 
-test("a manifest that held the words of a secret's place holder was not told as rendered otherwise", async () => {
+test("reports a renderer change for a manifest that contains text resembling a secret placeholder", async () => {
   const path = "/var/lib/k0s/manifests/site/ns.yaml";
   const content = JSON.stringify("{apiVersion: v1, kind: Namespace, metadata: {name: a}} # <secret:a>\n");
   const text = `${PLAIN}manifests: [{name: site, files: [{name: ns.yaml, content: ${content}}]}]\n`;
-  const { state, host, look } = node(text, { renderVersion: RENDER_VERSION + 1 });
+  const { state, host, look } = createNode(text, { renderVersion: RENDER_VERSION + 1 });
   const recorded = state.baseline.get();
   if (recorded === undefined) throw new Error("no baseline");
   host.put(path, "old\n");
@@ -135,7 +135,7 @@ test("a manifest that held the words of a secret's place holder was not told as 
   expect(await look()).toMatchObject([{ code: "renderer-changed", message: expect.stringContaining(path) }]);
 });
 
-test("a node without a baseline has nothing to be compared with", async () => {
+test("reports a node without a baseline as unconfigured", async () => {
   const state = memoryState();
   const read = configReader({ host: fakeHost(), paths, state });
   expect(await read({ hostname: "n1", arrays: [], mounts: [], links: [] })).toEqual({
@@ -145,118 +145,118 @@ test("a node without a baseline has nothing to be compared with", async () => {
 });
 
 describe("pending", () => {
-  const edited = async (before: string, after: string): Promise<readonly ConfigReason[]> => {
-    const one = node(before);
-    expect(await one.look()).toEqual([]);
-    one.host.put(paths.config, after);
-    return one.look();
+  const reasonsAfterEdit = async (before: string, after: string): Promise<readonly ConfigReason[]> => {
+    const node = createNode(before);
+    expect(await node.look()).toEqual([]);
+    node.host.put(paths.config, after);
+    return node.look();
   };
 
   test.each([
     ["an add-on restarts k0s", PLAIN, PLAIN + ADDON, "restarts-k0s", "addons[metallb]"],
     ["a timer restarts nothing", PLAIN, `${PLAIN}upgrades: { automatic: download }\n`, "reboot-free", "upgrades"],
-    ["what the node is, is of its installation", PLAIN, PLAIN.replace("n1", "n2"), "install-time-only", "node.name"],
-    ["an add-on that is gone is taken by no apply", PLAIN + ADDON, PLAIN, "unsupported", "addons[metallb]"],
-  ])("an edited document says what it would take: %s", async (_what, before, after, effect, named) => {
-    const reasons = await edited(before, after);
+    ["the node's name is fixed at installation", PLAIN, PLAIN.replace("n1", "n2"), "install-time-only", "node.name"],
+    ["no apply can remove an add-on", PLAIN + ADDON, PLAIN, "unsupported", "addons[metallb]"],
+  ])("reports what applying an edited document would require: %s", async (_what, before, after, effect, named) => {
+    const reasons = await reasonsAfterEdit(before, after);
     expect(codes(reasons)).toEqual([`document-edited ${effect}`]);
     expect(reasons[0]?.message).toContain(named);
     expect(reasons[0]?.path).toBe(paths.config);
   });
 
-  test("one that is not valid is said to be, with its first problem", async () => {
-    const [reason] = await edited(PLAIN, `${PLAIN}rolle: worker\n`);
+  test("reports an invalid document with its first problem", async () => {
+    const [reason] = await reasonsAfterEdit(PLAIN, `${PLAIN}rolle: worker\n`);
     expect(codes(reason === undefined ? [] : [reason])).toEqual(["document-edited unsupported"]);
     expect(reason?.message).toContain("is not valid");
     expect(reason?.message).toContain("rolle");
   });
 
-  test("comments, order and spelling alone are nobody's wish: in sync", async () => {
-    const one = node(PLAIN);
-    one.host.put(paths.config, "# tidied up\nnode:\n  name: 'n1'\nrole: single\n");
-    expect([await one.found(), await one.look()]).toEqual(["in-sync", []]);
+  test("stays in sync when only comments, order or quoting change", async () => {
+    const node = createNode(PLAIN);
+    node.host.put(paths.config, "# tidied up\nnode:\n  name: 'n1'\nrole: single\n");
+    expect([await node.found(), await node.look()]).toEqual(["in-sync", []]);
   });
 
-  test("a deleted document is told apart from one that never was", async () => {
-    const one = node(PLAIN);
-    one.host.drop(paths.config);
-    expect(codes(await one.look())).toEqual(["document-edited reboot-free"]);
-    const stored = one.state.documents.add({
+  test("reports a deleted document file, but not one that never existed", async () => {
+    const node = createNode(PLAIN);
+    node.host.drop(paths.config);
+    expect(codes(await node.look())).toEqual(["document-edited reboot-free"]);
+    const stored = node.state.documents.add({
       text: PLAIN,
       atMs: 1,
       requester: { kind: "document" },
       origin: "corium.config=https://example.com/n1.yaml",
     });
-    const baseline = one.state.baseline.get();
-    if (baseline !== undefined) one.state.baseline.set({ ...baseline, document: stored });
-    expect(await one.look()).toEqual([]);
+    const baseline = node.state.baseline.get();
+    if (baseline !== undefined) node.state.baseline.set({ ...baseline, document: stored });
+    expect(await node.look()).toEqual([]);
   });
 
-  test("another content of a secret's file counts, its time and its absence do not", async () => {
-    const one = node(HA);
-    one.host.put("/etc/corium/vrrp", `${PASS}\n`, { mtimeMs: 5 });
-    expect(await one.look()).toEqual([]);
-    one.host.drop("/etc/corium/vrrp");
-    expect(await one.look()).toEqual([]);
-    one.host.put("/etc/corium/vrrp", "another!\n");
-    const [reason] = await one.look();
+  test("reports changed content of a secret file, but not a new mtime or a missing file", async () => {
+    const node = createNode(HA);
+    node.host.put("/etc/corium/vrrp", `${PASS}\n`, { mtimeMs: 5 });
+    expect(await node.look()).toEqual([]);
+    node.host.drop("/etc/corium/vrrp");
+    expect(await node.look()).toEqual([]);
+    node.host.put("/etc/corium/vrrp", "another!\n");
+    const [reason] = await node.look();
     expect(codes(reason === undefined ? [] : [reason])).toEqual(["secret-changed restarts-k0s"]);
     expect(reason?.message).not.toContain("another!");
   });
 
-  test("a secret that only the first boot needs never counts", async () => {
-    const one = node(`${PLAIN.replace("single", "worker")}join: { tokenFrom: { file: /etc/corium/token } }\n`);
-    one.host.put("/etc/corium/token", "spent\n");
-    expect(codes(await one.look())).not.toContain("secret-changed");
+  test("ignores a secret that only the first boot needs", async () => {
+    const node = createNode(`${PLAIN.replace("single", "worker")}join: { tokenFrom: { file: /etc/corium/token } }\n`);
+    node.host.put("/etc/corium/token", "spent\n");
+    expect(codes(await node.look())).not.toContain("secret-changed");
   });
 
-  test("another k0s, and a lost address", async () => {
-    expect(codes(await node(PLAIN).look({ k0sVersion: "v1.37.0+k0s.0" }))).toEqual(["k0s-version restarts-k0s"]);
-    const moved = node(PLAIN, { addresses: { nodeIp: "192.0.2.2" } });
+  test("reports a different k0s version and a lost address", async () => {
+    expect(codes(await createNode(PLAIN).look({ k0sVersion: "v1.37.0+k0s.0" }))).toEqual(["k0s-version restarts-k0s"]);
+    const moved = createNode(PLAIN, { addresses: { nodeIp: "192.0.2.2" } });
     expect(codes(await moved.look({ addresses: ["192.0.2.77"] }))).toEqual(["address-changed unsupported"]);
     expect(await moved.look({ addresses: undefined })).toEqual([]);
   });
 
-  test("a hand-over that GitOps is ready for waits until it is made; then its stack is missed by nobody", async () => {
-    const one = node(PLAIN + MANIFEST);
+  test("reports a handover that GitOps is ready for, and ignores its stack once it is done", async () => {
+    const node = createNode(PLAIN + MANIFEST);
     const condition = { status: "True", reason: "Synced", message: "cctl handover n1 n2 n3", atMs: 1 } as const;
-    one.state.handover.set({ ...condition, status: "False", reason: "Manual" });
-    expect(await one.look()).toEqual([]);
-    one.state.handover.set(condition);
-    expect(codes(await one.look())).toEqual(["handover restarts-k0s"]);
-    one.state.handover.finish({ stack: "site", keptAt: "/var/lib/corium/kept", atMs: 2 });
-    one.host.drop("/var/lib/k0s/manifests/site/login.yaml");
-    expect(await one.look()).toEqual([]);
+    node.state.handover.set({ ...condition, status: "False", reason: "Manual" });
+    expect(await node.look()).toEqual([]);
+    node.state.handover.set(condition);
+    expect(codes(await node.look())).toEqual(["handover restarts-k0s"]);
+    node.state.handover.finish({ stack: "site", keptAt: "/var/lib/corium/kept", atMs: 2 });
+    node.host.drop("/var/lib/k0s/manifests/site/login.yaml");
+    expect(await node.look()).toEqual([]);
   });
 
-  test("a renderer that changed names what it writes otherwise; a drifted file is not read as its work alone", async () => {
+  test("lists the files that a new renderer writes differently, and reports drifted files separately", async () => {
     const newer = { renderVersion: RENDER_VERSION + 1 };
-    const same = node(HA, newer);
+    const same = createNode(HA, newer);
     expect(codes(await same.look())).toEqual(["renderer-changed reboot-free"]);
-    const one = node(PLAIN + MANIFEST, newer);
-    const recorded = one.state.baseline.get();
+    const node = createNode(PLAIN + MANIFEST, newer);
+    const recorded = node.state.baseline.get();
     if (recorded === undefined) throw new Error("no baseline");
-    const made = (path: string) => {
-      one.host.put(path, "of the old renderer\n");
+    const writeOldRendering = (path: string) => {
+      node.host.put(path, "of the old renderer\n");
       const rendered = { ...recorded.rendered, [path]: sha256Of("of the old renderer\n") };
-      one.state.baseline.set({ ...recorded, rendered, atMs: recorded.atMs + path.length });
+      node.state.baseline.set({ ...recorded, rendered, atMs: recorded.atMs + path.length });
     };
-    made("/etc/hosts");
-    const [reason] = await one.look();
+    writeOldRendering("/etc/hosts");
+    const [reason] = await node.look();
     expect(codes(reason === undefined ? [] : [reason])).toEqual(["renderer-changed needs-reboot"]);
     expect(reason?.message).toContain("/etc/hosts");
-    made(K0S_YAML);
-    expect(codes(await one.look())).toEqual(["renderer-changed restarts-k0s", "file-changed"]);
-    // The changed file is /etc/hosts, which is of the old renderer on the disk alone now.
-    expect((await one.look())[1]?.path).toBe("/etc/hosts");
+    writeOldRendering(K0S_YAML);
+    expect(codes(await node.look())).toEqual(["renderer-changed restarts-k0s", "file-changed"]);
+    // /etc/hosts counts as changed: it still has the old renderer's content, but the baseline no longer records that.
+    expect((await node.look())[1]?.path).toBe("/etc/hosts");
   });
 
-  test("the node is pending exactly when the hash of what rendering reads is another one", async () => {
-    const one = node(HA, { addresses: { nodeIp: "192.0.2.2" } });
-    const fingerprintKey = nodeFingerprintKey(one.state.meta, one.host.random);
+  test("is pending exactly when the hash of the render inputs changes", async () => {
+    const node = createNode(HA, { addresses: { nodeIp: "192.0.2.2" } });
+    const fingerprintKey = nodeFingerprintKey(node.state.meta, node.host.random);
     const inputs = {
       document: documentOf(HA),
-      secrets: one.state.baseline.get()?.secretFingerprints ?? {},
+      secrets: node.state.baseline.get()?.secretFingerprints ?? {},
       fingerprintKey,
       addresses: { nodeIp: "192.0.2.2" },
       hostname: "n1",
@@ -265,98 +265,98 @@ describe("pending", () => {
     const recorded = inputHash(inputs);
     const here = { addresses: ["192.0.2.2"] };
     const reformatted = `# mine\n${HA}`;
-    one.host.put(paths.config, reformatted);
+    node.host.put(paths.config, reformatted);
     expect(inputHash({ ...inputs, document: documentOf(reformatted) })).toBe(recorded);
-    expect(await one.look(here)).toEqual([]);
+    expect(await node.look(here)).toEqual([]);
     const changed = HA + ADDON;
-    one.host.put(paths.config, changed);
+    node.host.put(paths.config, changed);
     expect(inputHash({ ...inputs, document: documentOf(changed) })).not.toBe(recorded);
-    expect(codes(await one.look(here))).toEqual(["document-edited restarts-k0s"]);
-    one.host.put(paths.config, HA);
-    one.host.put("/etc/corium/vrrp", "other");
+    expect(codes(await node.look(here))).toEqual(["document-edited restarts-k0s"]);
+    node.host.put(paths.config, HA);
+    node.host.put("/etc/corium/vrrp", "other");
     const other = secretFingerprints(new Map([["ha.authPassFrom", new Secret("x", "other")]]), fingerprintKey);
     expect(inputHash({ ...inputs, secrets: other })).not.toBe(recorded);
-    expect(codes(await one.look(here))).toEqual(["secret-changed restarts-k0s"]);
+    expect(codes(await node.look(here))).toEqual(["secret-changed restarts-k0s"]);
   });
 });
 
 describe("drifted", () => {
-  test("each file that was changed by hand is named with its diff, and nothing is written", async () => {
-    const one = node(PLAIN);
-    const before = one.host.text(K0S_YAML) ?? "";
-    one.host.put(K0S_YAML, before.replace("spec:", "spec:\n  telemetryByHand: true"));
-    one.host.drop("/etc/hosts");
-    const writes = one.host.calls.filter((call) => /write|remove|rename/.test(call)).length;
-    const reasons = await one.look();
+  test("lists each manually changed file with its diff, and writes nothing", async () => {
+    const node = createNode(PLAIN);
+    const before = node.host.text(K0S_YAML) ?? "";
+    node.host.put(K0S_YAML, before.replace("spec:", "spec:\n  telemetryByHand: true"));
+    node.host.drop("/etc/hosts");
+    const writes = node.host.calls.filter((call) => /write|remove|rename/.test(call)).length;
+    const reasons = await node.look();
     expect(codes(reasons)).toEqual(["file-missing", "file-changed"]);
     expect(reasons[1]?.diff).toContain("+  telemetryByHand: true");
     expect(reasons[1]?.diff?.split("\n").filter((line) => /^[-+][^-+]/.test(line))).toHaveLength(1);
-    expect(await one.found()).toBe("drifted");
-    expect(one.host.calls.filter((call) => /write|remove|rename/.test(call))).toHaveLength(writes);
+    expect(await node.found()).toBe("drifted");
+    expect(node.host.calls.filter((call) => /write|remove|rename/.test(call))).toHaveLength(writes);
   });
 
-  test("no secret is in a diff: the password that was given, the one typed over it, keys beside it", async () => {
-    const one = node(HA + ADDON);
-    const before = one.host.text(K0S_YAML) ?? "";
+  test("keeps secrets out of a diff: the original password, a replacement, and keys added by hand", async () => {
+    const node = createNode(HA + ADDON);
+    const before = node.host.text(K0S_YAML) ?? "";
     expect(before).toContain(PASS);
-    one.host.put(K0S_YAML, `${before}# { authPass: typed-in, x: 1 }\nprivateKey: by-hand\n`);
-    const [kept] = await one.look();
+    node.host.put(K0S_YAML, `${before}# { authPass: typed-in, x: 1 }\nprivateKey: by-hand\n`);
+    const [kept] = await node.look();
     expect(kept?.diff).toContain("+");
     for (const text of [PASS, "typed-in", "by-hand", "addon-word"]) expect(kept?.diff).not.toContain(text);
-    one.host.put(K0S_YAML, before.replace(PASS, "typed-in"));
-    const [typed] = await one.look();
+    node.host.put(K0S_YAML, before.replace(PASS, "typed-in"));
+    const [typed] = await node.look();
     expect(typed?.diff).toMatch(/^-.*<secret:ha\.authPassFrom>/m);
     expect(typed?.diff).toMatch(/^\+.*authPass: .*hmac-sha256/m);
     for (const text of [PASS, "typed-in"]) expect(typed?.diff).not.toContain(text);
   });
 
-  test("a manifest with a Secret: its values are masked, and a broken one is not shown at all", async () => {
-    const one = node(PLAIN + MANIFEST);
+  test("masks the values of a Secret manifest, and shows no diff if it is unparsable", async () => {
+    const node = createNode(PLAIN + MANIFEST);
     const path = "/var/lib/k0s/manifests/site/login.yaml";
-    const before = one.host.text(path) ?? "";
+    const before = node.host.text(path) ?? "";
     expect(before).toContain("in-the-manifest");
-    one.host.put(path, `${before}immutable: true\n`);
-    const [masked] = await one.look();
+    node.host.put(path, `${before}immutable: true\n`);
+    const [masked] = await node.look();
     expect(masked?.diff).toContain("+immutable: true");
     expect(masked?.diff).not.toContain("in-the-manifest");
-    one.host.put(path, `${before}broken: [\n`);
-    const [broken] = await one.look();
+    node.host.put(path, `${before}broken: [\n`);
+    const [broken] = await node.look();
     expect(broken).toMatchObject({ code: "file-changed", path });
     expect(broken).not.toHaveProperty("diff");
   });
 
-  test("a file that is nothing but a secret has no diff", async () => {
+  test("shows no diff for a file that is only a secret", async () => {
     const text = `${PLAIN.replace("single", "worker")}join: { tokenFrom: { file: /etc/corium/token } }\n`;
-    const one = node(text);
-    one.host.put("/etc/k0s/join-token", "somebody's\n");
-    const [token] = await one.look();
+    const node = createNode(text);
+    node.host.put("/etc/k0s/join-token", "somebody's\n");
+    const [token] = await node.look();
     expect(token).toMatchObject({ code: "file-changed", path: "/etc/k0s/join-token" });
     expect(token).not.toHaveProperty("diff");
   });
 
-  test("units that were stopped, disabled, masked, or run something else", async () => {
+  test("reports units that are stopped, disabled, masked or run a different command", async () => {
     const unit = async (change: Partial<NonNullable<ReturnType<FakeHost["unitTable"]["get"]>>>) => {
-      const one = node(PLAIN);
-      Object.assign(one.host.unitTable.get("k0scontroller.service") ?? {}, change);
-      return (await one.look()).map(({ message }) => message);
+      const node = createNode(PLAIN);
+      Object.assign(node.host.unitTable.get("k0scontroller.service") ?? {}, change);
+      return (await node.look()).map(({ message }) => message);
     };
     expect(await unit({ activeState: "activating" })).toEqual([]);
     expect(await unit({ activeState: "inactive" })).toEqual(["k0scontroller.service is inactive, it was active"]);
     expect(await unit({ isEnabled: false })).toEqual(["k0scontroller.service is disabled, it was enabled"]);
     expect(await unit({ loadState: "masked" })).toEqual(["k0scontroller.service is masked"]);
-    const one = node(PLAIN);
+    const node = createNode(PLAIN);
     const exec = (flags: string) =>
       `[Service]\nExecStart=/usr/bin/k0s controller --disable-components=update-prober ${flags}\n`;
-    one.host.put("/etc/systemd/system/k0scontroller.service", exec("--config=/etc/k0s/k0s.yaml --single=true"));
-    expect(await one.look()).toEqual([]);
-    one.host.put("/etc/systemd/system/k0scontroller.service", exec("--config=/root/other.yaml --single=true"));
-    expect(codes(await one.look())).toEqual(["unit-changed"]);
+    node.host.put("/etc/systemd/system/k0scontroller.service", exec("--config=/etc/k0s/k0s.yaml --single=true"));
+    expect(await node.look()).toEqual([]);
+    node.host.put("/etc/systemd/system/k0scontroller.service", exec("--config=/root/other.yaml --single=true"));
+    expect(codes(await node.look())).toEqual(["unit-changed"]);
   });
 
-  test("arrays, mounts, links and the hostname", async () => {
-    const one = node(PLAIN);
+  test("reports changed arrays, mounts, links and hostname", async () => {
+    const node = createNode(PLAIN);
     const array = { name: "data", state: "degraded", active: 1, expected: 2 };
-    const reasons = await one.look({
+    const reasons = await node.look({
       hostname: "n2",
       arrays: [array, { ...array, name: "fine", state: "healthy", active: 2 }],
       mounts: [
@@ -373,38 +373,38 @@ describe("drifted", () => {
     ]);
   });
 
-  test("while an apply writes, what is half written is no drift", async () => {
-    const one = node(PLAIN);
-    one.host.put(K0S_YAML, "half of the new one\n");
-    const begun = one.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-    if (!begun.ok) throw new Error("busy");
-    expect(await one.look()).toEqual([]);
-    one.state.operations.end(begun.value.id, { phase: "failed", failureReason: "x" }, 2);
-    expect(codes(await one.look())).toEqual(["file-changed"]);
+  test("ignores half-written files while an apply runs", async () => {
+    const node = createNode(PLAIN);
+    node.host.put(K0S_YAML, "half of the new one\n");
+    const started = node.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
+    if (!started.ok) throw new Error("busy");
+    expect(await node.look()).toEqual([]);
+    node.state.operations.end(started.value.id, { phase: "failed", failureReason: "x" }, 2);
+    expect(codes(await node.look())).toEqual(["file-changed"]);
   });
 
   test.each(["upgrade", "restore"] as const)("a stopped k0s is not drift during the operation %s", async (kind) => {
-    const one = node(PLAIN);
-    Object.assign(one.host.unitTable.get("k0scontroller.service") ?? {}, { activeState: "inactive" });
-    const begun = one.state.operations.begin({ kind, requester: { kind: "local" }, version: "1", atMs: 1 });
-    if (!begun.ok) throw new Error("busy");
-    expect(await one.look()).toEqual([]);
-    one.state.operations.end(begun.value.id, { phase: "failed", failureReason: "x" }, 2);
-    expect(codes(await one.look())).toEqual(["unit-changed"]);
+    const node = createNode(PLAIN);
+    Object.assign(node.host.unitTable.get("k0scontroller.service") ?? {}, { activeState: "inactive" });
+    const started = node.state.operations.begin({ kind, requester: { kind: "local" }, version: "1", atMs: 1 });
+    if (!started.ok) throw new Error("busy");
+    expect(await node.look()).toEqual([]);
+    node.state.operations.end(started.value.id, { phase: "failed", failureReason: "x" }, 2);
+    expect(codes(await node.look())).toEqual(["unit-changed"]);
   });
 
-  test("asked every two seconds, nothing is rendered or compared again until something changes", async () => {
-    const one = node(PLAIN);
+  test("does not render or compare again until something changes", async () => {
+    const node = createNode(PLAIN);
     let key = 0;
     const meta = {
-      ...one.state.meta,
-      get: (name: Parameters<State["meta"]["get"]>[0]) => ((key += 1), one.state.meta.get(name)),
+      ...node.state.meta,
+      get: (name: Parameters<State["meta"]["get"]>[0]) => ((key += 1), node.state.meta.get(name)),
     };
-    const read = configReader({ host: one.host, paths, state: { ...one.state, meta } });
+    const read = configReader({ host: node.host, paths, state: { ...node.state, meta } });
     const facts: ConfigFacts = { hostname: "n1", arrays: [], mounts: [], links: [] };
-    one.host.put(K0S_YAML, "x: 1\n");
+    node.host.put(K0S_YAML, "x: 1\n");
     const [first, second] = [await read(facts), await read(facts)];
-    // The key is fetched where documents are read and rendered.
+    // The fingerprint key is read once for each time the document is parsed and rendered.
     expect([key, second]).toEqual([1, first]);
     const diffs = [first, second].map(({ reasons }) => reasons[0]?.diff);
     expect(diffs[0]).toBeDefined();
@@ -412,8 +412,8 @@ describe("drifted", () => {
 });
 
 describe("after a first boot", () => {
-  /** A node as bootstrap makes it: array, filesystem and mount by UUIDs that it chose itself. */
-  async function booted(more: { readonly renderVersion?: number } = {}, text = plain) {
+  /** Runs the real bootstrap, so the array, filesystem and mount have the UUIDs that it chose. */
+  async function bootstrappedNode(more: { readonly renderVersion?: number } = {}, text = plain) {
     const of = world(text, { "/etc/corium/config.yaml": text, "/etc/corium/password": "the first" });
     expect(await bootstrap(services(of))).toBe(0);
     const { host, state } = of;
@@ -423,17 +423,17 @@ describe("after a first boot", () => {
     return { of, look: () => read({ hostname, k0sVersion, arrays: [], mounts: [], links: [], addresses: undefined }) };
   }
 
-  test("passwords of proxy and registries are no drift, and a changed file is something for an apply", async () => {
+  test("does not report proxy and registry passwords as drift, and reports a changed password file as pending", async () => {
     const login = "user: me, passwordFrom: { file: /etc/corium/password }";
     const text = `${plain}proxy: { https: "http://p", ${login} }\nregistries: [{ host: r.net, ${login} }]\n`;
-    const { of, look } = await booted({}, text);
+    const { of, look } = await bootstrappedNode({}, text);
     expect(await look()).toEqual({ state: "in-sync", reasons: [] });
     of.host.put("/etc/corium/password", "the second");
     expect(codes((await look()).reasons)).toEqual(["secret-changed restarts-k0s", "secret-changed reboot-free"]);
   });
 
-  test("the node is in sync, and of each file there is a diff once it is changed: it is rendered as it was written", async () => {
-    const { of, look } = await booted();
+  test("is in sync, and shows an exact diff for each file once it is changed", async () => {
+    const { of, look } = await bootstrappedNode();
     expect(await look()).toEqual({ state: "in-sync", reasons: [] });
     const written = Object.keys(of.state.baseline.get()?.rendered ?? {});
     for (const part of ["mdadm.conf.d", ".mount", "k0s.yaml", ".timer", "hostname"]) {
@@ -448,8 +448,8 @@ describe("after a first boot", () => {
     }
   });
 
-  test("another version of the renderer that renders the same wishes nothing of any file", async () => {
-    const { look } = await booted({ renderVersion: RENDER_VERSION + 1 });
+  test("lists no files when a new renderer version produces the same output", async () => {
+    const { look } = await bootstrappedNode({ renderVersion: RENDER_VERSION + 1 });
     const { reasons } = await look();
     expect(codes(reasons)).toEqual(["renderer-changed reboot-free"]);
     expect(reasons[0]?.message).toContain("writes the same");

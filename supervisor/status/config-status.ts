@@ -1,6 +1,6 @@
 /**
- * Whether the node is what was last applied: looked at when asked, never acted on. What costs (reading documents,
- * rendering, diffs) is done once per text that is found, for consoles ask every few seconds.
+ * Reports whether the node still matches what was last applied. The check runs on request and never changes anything.
+ * Expensive work (parsing, rendering, diffs) is cached per file content, because consoles poll every few seconds.
  */
 import type { ConfigReason, ConfigStatusAnswer } from "../../api/wire.ts";
 import { diffDocuments } from "../../apply/classify.ts";
@@ -34,10 +34,10 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 
 export type ConfigStatus = Pick<ConfigStatusAnswer, "state" | "reasons">;
 
-/** What others have read of the machine already. */
+/** Facts about the machine that other collectors have already read. */
 export interface ConfigFacts extends Pick<FoundNode, "arrays" | "mounts" | "links"> {
   readonly hostname: string;
-  /** Without prefix; undefined where they can't be read. */
+  /** The node's addresses without prefix length, or undefined if they cannot be read. */
   readonly addresses?: readonly string[] | undefined;
   readonly k0sVersion?: string | undefined;
 }
@@ -46,33 +46,39 @@ export interface ConfigWorld {
   readonly host: Host;
   readonly paths: Pick<Paths, "config">;
   readonly state: Pick<State, "baseline" | "meta" | "owned" | "replacements" | "operations" | "handover">;
-  /** The render version; this release's, except in tests. */
+  /** Overrides the render version in tests. Defaults to this release's. */
   readonly renderVersion?: number;
 }
 
-/** They write what is looked at: until they are over the node is not what was recorded, and that is no drift. */
+/**
+ * These operations write the files that are checked for drift. While one runs, a difference from the baseline is not
+ * drift.
+ */
 export const WRITING: readonly OperationKind[] = ["apply", "render", "baseline-adopt", "handover", "reset", "disk-add"];
 
 /** These operations stop k0s, or keep it from starting, on purpose. */
-const STOPPING_K0S: readonly OperationKind[] = ["upgrade", "restore"];
+const K0S_STOPPING_OPERATIONS: readonly OperationKind[] = ["upgrade", "restore"];
 
-/** Documents and secrets are far smaller. */
+/** Documents and secrets are far smaller than this limit. */
 const MAX_BYTES = 2 * 1024 * 1024;
 
-/** The reader of one node, which remembers what it has compared. */
-export function configReader(world: ConfigWorld): (facts: ConfigFacts) => Promise<ConfigStatus> {
-  const { host, state } = world;
-  const renderVersion = world.renderVersion ?? RENDER_VERSION;
-  const recordedOf = last<Recorded>();
+/**
+ * Returns a function that reports whether a node is in sync, pending or drifted. It caches its comparisons between
+ * calls.
+ */
+export function configReader(dependencies: ConfigWorld): (facts: ConfigFacts) => Promise<ConfigStatus> {
+  const { host, state } = dependencies;
+  const renderVersion = dependencies.renderVersion ?? RENDER_VERSION;
+  const cachedRecorded = last<Recorded>();
   const readFile = fileReader(host, renderVersion);
-  const readSource = sourceReader(world);
+  const readSource = createDocumentFileChecker(dependencies);
 
-  async function pending(recorded: Recorded, facts: ConfigFacts): Promise<readonly ConfigReason[]> {
+  async function findPendingReasons(recorded: Recorded, facts: ConfigFacts): Promise<readonly ConfigReason[]> {
     const { baseline } = recorded;
     const edited = await readSource(recorded);
     const reasons = edited === undefined ? [] : [edited];
     if (recorded.refused !== undefined) reasons.push(documentNotTaken(recorded.refused));
-    reasons.push(...(await changedSecrets(host, recorded)));
+    reasons.push(...(await findChangedSecrets(host, recorded)));
     if (renderVersion !== baseline.renderVersion) {
       reasons.push(rendererChanged(renderVersion, baseline.renderVersion, await differingFiles(host, recorded)));
     }
@@ -88,14 +94,14 @@ export function configReader(world: ConfigWorld): (facts: ConfigFacts) => Promis
     return reasons;
   }
 
-  async function drift(recorded: Recorded, facts: ConfigFacts): Promise<readonly ConfigReason[]> {
+  async function findDriftReasons(recorded: Recorded, facts: ConfigFacts): Promise<readonly ConfigReason[]> {
     const running = state.operations.running()?.kind;
     if (running !== undefined && WRITING.includes(running)) return [];
     const [files, units] = await Promise.all([
       Promise.all(ownPaths(recorded).map((path) => readFile(recorded, path))),
       readUnits(host, recorded, renderVersion),
     ]);
-    const mayBeStopped = running !== undefined && STOPPING_K0S.includes(running);
+    const mayBeStopped = running !== undefined && K0S_STOPPING_OPERATIONS.includes(running);
     return driftReasons(recorded.baseline, {
       ...facts,
       files,
@@ -109,7 +115,7 @@ export function configReader(world: ConfigWorld): (facts: ConfigFacts) => Promis
     const replaced = state.replacements.done();
     const handedOver = state.handover.done()?.stack;
     const id = `${baseline.document.id} ${baseline.atMs} ${replaced.length} ${handedOver ?? ""}`;
-    const recorded = recordedOf(id, () => {
+    const recorded = cachedRecorded(id, () => {
       const { document, findings } = parseDocument(baseline.document.text, { nowMs: ANY_TIME });
       const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
       const common = { id, baseline, replaced, handedOver, fingerprintKey };
@@ -120,38 +126,41 @@ export function configReader(world: ConfigWorld): (facts: ConfigFacts) => Promis
       const owned = state.owned.list();
       return { ...common, document, expected: expectedNode({ document, node: baseline, owned, handedOver }) };
     });
-    const [wished, differs] = await Promise.all([pending(recorded, facts), drift(recorded, facts)]);
-    const found = wished.length > 0 ? "pending" : differs.length > 0 ? "drifted" : "in-sync";
-    return { state: found, reasons: [...wished, ...differs] };
+    const [pendingReasons, driftedReasons] = await Promise.all([
+      findPendingReasons(recorded, facts),
+      findDriftReasons(recorded, facts),
+    ]);
+    const found = pendingReasons.length > 0 ? "pending" : driftedReasons.length > 0 ? "drifted" : "in-sync";
+    return { state: found, reasons: [...pendingReasons, ...driftedReasons] };
   };
 }
 
-function sourceReader({
+function createDocumentFileChecker({
   host,
   paths: { config },
 }: ConfigWorld): (recorded: Recorded) => Promise<ConfigReason | undefined> {
-  const judged = last<SourceOne>();
+  const cachedComparison = last<SourceOne>();
   return async (recorded) => {
     const { document: stored } = recorded.baseline;
     const text = await host.files.readText(config, { maxBytes: MAX_BYTES });
     if (!text.ok) {
       if (text.error.code !== "ENOENT") return documentEdited(config, { is: "unreadable", why: text.error.message });
-      return isOfSource1(stored.origin, config) ? documentEdited(config, { is: "deleted" }) : undefined;
+      return cameFromConfigFile(stored.origin, config) ? documentEdited(config, { is: "deleted" }) : undefined;
     }
     const sha256 = sha256Of(text.value);
     if (sha256 === stored.sha256) return undefined;
     return documentEdited(
       config,
-      judged(`${recorded.id} ${sha256}`, () => judge(recorded, text.value)),
+      cachedComparison(`${recorded.id} ${sha256}`, () => compareWithBaseline(recorded, text.value)),
     );
   };
 }
 
-/** A node that was bootstrapped from another source never had the file. */
-const isOfSource1 = (origin: Baseline["document"]["origin"], config: string): boolean =>
+/** A node that was bootstrapped from another source never had the config file. */
+const cameFromConfigFile = (origin: Baseline["document"]["origin"], config: string): boolean =>
   origin === config || origin === "apply" || origin === "enroll" || origin === "install";
 
-function judge({ baseline, document: before, ...recorded }: Recorded, text: string): SourceOne {
+function compareWithBaseline({ baseline, document: before, ...recorded }: Recorded, text: string): SourceOne {
   const { findings, document } = parseDocument(text, { nowMs: ANY_TIME });
   if (document === undefined || before === undefined) {
     return { is: "invalid", first: findings.find(({ severity }) => severity === "error") };
@@ -168,8 +177,8 @@ function judge({ baseline, document: before, ...recorded }: Recorded, text: stri
   return { is: "edited", diff: diffDocuments(before, document, options) };
 }
 
-/** A file that is gone says nothing: the node has what it needs of it. */
-async function changedSecrets(
+/** A missing secret file is not reported, because the node already has the value it needs. */
+async function findChangedSecrets(
   host: Host,
   { baseline, document, fingerprintKey }: Recorded,
 ): Promise<readonly ConfigReason[]> {

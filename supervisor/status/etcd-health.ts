@@ -1,4 +1,4 @@
-/** Describes the health of etcd for status and events. Pure. */
+/** Formats the health of etcd for the status and for events. */
 import type { EtcdAnswer } from "../../api/etcd.ts";
 
 /** The health check that fails when etcd has lost its quorum, which makes the node unhealthy. */

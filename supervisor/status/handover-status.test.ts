@@ -12,29 +12,29 @@ const document = (mode: "automatic" | "manual" | "disabled" | undefined): Docume
   },
 });
 
-describe("what status says of the hand-over", () => {
-  test("nothing, where there is none", () => {
+describe("handover status", () => {
+  test("is omitted when there is no handover", () => {
     const state = memoryState();
     expect(handoverOf(state, document(undefined))).toBeUndefined();
     expect(handoverOf(state, undefined)).toBeUndefined();
   });
 
-  test("until it is done: why not yet, and that each start of k0s applies the bootstrap manifest again", () => {
+  test("gives the reason while pending, and warns that each k0s start reapplies the bootstrap manifest", () => {
     const state = memoryState();
     state.handover.set({ status: "False", reason: "WaitingForArgoCD", message: "no Argo CD yet", atMs: 0 });
-    const said = handoverOf(state, document("automatic"));
-    expect(said).toMatchObject({ status: "False", since: "1970-01-01T00:00:00.000Z", message: "no Argo CD yet" });
-    expect(said?.warning).toBe("each start of k0s applies the bootstrap manifest cni over what GitOps made of it");
+    const report = handoverOf(state, document("automatic"));
+    expect(report).toMatchObject({ status: "False", since: "1970-01-01T00:00:00.000Z", message: "no Argo CD yet" });
+    expect(report?.warning).toBe("each start of k0s applies the bootstrap manifest cni over what GitOps made of it");
     expect(handoverOf(state, document("disabled"))?.warning).toBeUndefined();
   });
 
-  test("done: where the files are, also once the document has dropped it", () => {
+  test("gives the location of the files when done, even after the document drops the handover", () => {
     const state = memoryState();
     state.handover.finish({ stack: "cni", keptAt: "/kept/cni", atMs: 0 });
     for (const mode of ["automatic", undefined] as const) {
-      const said = handoverOf(state, document(mode));
-      expect(said).toMatchObject({ status: "True", reason: "HandedOver", stack: "cni", keptAt: "/kept/cni" });
-      expect(said?.warning).toBeUndefined();
+      const report = handoverOf(state, document(mode));
+      expect(report).toMatchObject({ status: "True", reason: "HandedOver", stack: "cni", keptAt: "/kept/cni" });
+      expect(report?.warning).toBeUndefined();
     }
   });
 });

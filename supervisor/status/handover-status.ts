@@ -1,19 +1,19 @@
-/** What the node says of the hand-over of its CNI. */
+/** Reports the status of the CNI handover to GitOps. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { wishOf } from "../../apply/handover/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { State } from "../../state/open.ts";
 
-/** Left out where there is nothing to hand over, and nothing was. */
+/** Returns undefined if no handover is configured and none has been done. */
 export function handoverOf(
   { handover }: Pick<State, "handover">,
   document: Document | undefined,
 ): NodeAnswer["handover"] {
   const [condition, done] = [handover.condition(), handover.done()];
-  const wish = document === undefined ? undefined : wishOf(document);
-  if (condition === undefined || (wish === undefined && done === undefined)) return undefined;
+  const desired = document === undefined ? undefined : wishOf(document);
+  if (condition === undefined || (desired === undefined && done === undefined)) return undefined;
   const { status, reason, message, atMs } = condition;
-  const stack = done?.stack ?? (wish?.mode === "disabled" ? undefined : wish?.stack);
+  const stack = done?.stack ?? (desired?.mode === "disabled" ? undefined : desired?.stack);
   const isApplied = stack !== undefined && done === undefined;
   return {
     status,

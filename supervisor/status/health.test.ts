@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { memoryState } from "../../state/open.ts";
 import { inService, machine, paths, statusOf as status } from "../../test/support/status-of.ts";
 
-test("health said ok while k0s was down, or the disk of the state full", async () => {
+test("reports unhealthy when k0s is down or the state disk is full", async () => {
   const state = memoryState();
   inService(state);
   expect(await status(state).health(true)).toMatchObject({ status: "ok", verdict: "healthy", problems: [] });
@@ -15,21 +15,21 @@ test("health said ok while k0s was down, or the disk of the state full", async (
     verdict: "unhealthy",
     problems: ["k0s: k0scontroller.service is not active"],
   });
-  // Whoever only wants to know whether the API lives waits for no program.
+  // A plain liveness check does not wait for any program.
   expect(await stopped.health()).toEqual({ status: "ok", role: "single", version: "1.2.3" });
 
-  const room = (avail: number) => {
+  const statusWithFreeBytes = (avail: number) => {
     const filesystems = [{ target: paths.stateDir, source: "/dev/vda7", fstype: "ext4", size: 2 ** 30, avail }];
     const programs = { findmnt: () => JSON.stringify({ filesystems }) };
     return status(state, { host: machine({ programs, freeBytes: () => avail }) });
   };
-  const full = await room(4096).health(true);
+  const full = await statusWithFreeBytes(4096).health(true);
   expect(full).toMatchObject({ status: "degraded", verdict: "unhealthy" });
   expect(full.problems?.[0]).toContain("the disk that holds the state is full");
-  expect((await room(2 ** 29).health(true)).verdict).toBe("healthy");
+  expect((await statusWithFreeBytes(2 ** 29).health(true)).verdict).toBe("healthy");
 });
 
-test("a clock that fell back was told as a k0s that does not start", async () => {
+test("reports a clock that has jumped back as a clock problem", async () => {
   const state = memoryState();
   inService(state);
   const host = machine({ nowMs: Date.UTC(2000, 0, 1) });

@@ -1,4 +1,4 @@
-/** What the node's parts say of its health: a check for each of them, and the verdict over all. Pure. */
+/** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { startAdvice } from "../../raid/start.ts";
 import { describeHold, type OtherBoard, WAYS_ON } from "../node/board-hold.ts";
@@ -15,7 +15,7 @@ export interface Judged {
   readonly isInService: boolean;
   readonly bootstrap: BootstrapStatus["state"];
   readonly kubernetes: NodeAnswer["kubernetes"];
-  /** What could not be read in time: nothing good is said of it. */
+  /** The parts that could not be read in time. They are never reported as healthy. */
   readonly unread: readonly string[];
   readonly arrays: NodeAnswer["storage"]["arrays"];
   readonly mounts: NodeAnswer["storage"]["mounts"];
@@ -23,77 +23,85 @@ export interface Judged {
   readonly overlay: NodeAnswer["overlay"];
   readonly ha: NodeAnswer["ha"];
   readonly addons: NonNullable<NodeAnswer["addons"]>;
-  /** Addresses that the node was bootstrapped with and does not have. */
+  /** Addresses that the node was bootstrapped with but no longer has. */
   readonly gone: readonly string[];
-  /** That the cluster does not know this node any more, since when, and the way back. */
+  /** Set if the node has lost its cluster membership. The text says since when and how to recover. */
   readonly lost: string | undefined;
-  /** Certificates that have ended, in sentences. */
+  /** One message for each expired certificate. */
   readonly ended: readonly string[];
-  /** What watches of the cluster tell. */
+  /** Problems reported by the cluster watches. */
   readonly troubles: readonly Trouble[];
 }
 
-/** Arrays that work without all of their members, or are busy getting there. */
-const WORKING = new Set(["healthy", "checking", "resyncing", "reshaping"]);
-const LOST = new Set(["failed", "inactive", "missing"]);
+/** An array in one of these states is healthy or doing routine maintenance. */
+const WORKING_ARRAY_STATES = new Set(["healthy", "checking", "resyncing", "reshaping"]);
+const FAILED_ARRAY_STATES = new Set(["failed", "inactive", "missing"]);
 
-export function judgeHealth(found: Judged): readonly Check[] {
+export function judgeHealth(inputs: Judged): readonly Check[] {
   const checks: Check[] = [
     {
       name: "state",
-      ok: found.problems.length === 0,
-      ...(found.problems.length === 0 ? {} : { message: found.problems.join("; ") }),
+      ok: inputs.problems.length === 0,
+      ...(inputs.problems.length === 0 ? {} : { message: inputs.problems.join("; ") }),
     },
   ];
-  if (found.otherBoard !== undefined) {
-    checks.push({ name: "board", ok: false, message: `${describeHold(found.otherBoard)}; ${WAYS_ON}` });
+  if (inputs.otherBoard !== undefined) {
+    checks.push({ name: "board", ok: false, message: `${describeHold(inputs.otherBoard)}; ${WAYS_ON}` });
   }
-  // The cures for a node in service would mislead while it is held back: a clone must not get the original's address.
-  const isServing = found.isInService && found.otherBoard === undefined;
-  if (found.bootstrap === "failed" && !found.isInService) {
+  // The hints for a node in service would mislead while it is held back: a clone must not be given the original's
+  // address.
+  const isServing = inputs.isInService && inputs.otherBoard === undefined;
+  if (inputs.bootstrap === "failed" && !inputs.isInService) {
     checks.push({ name: "bootstrap", ok: false, message: "failed; `cctl events` says why, `cctl retry` goes on" });
   }
   if (isServing) {
-    const { kubernetes } = found;
+    const { kubernetes } = inputs;
     const isActive = kubernetes?.active === true;
-    const waits = [...found.gone, ...found.overlay.filter(({ up }) => !up).map(({ name }) => `overlay ${name}`)];
+    const missingPrerequisites = [
+      ...inputs.gone,
+      ...inputs.overlay.filter(({ up }) => !up).map(({ name }) => `overlay ${name}`),
+    ];
     const ended = kubernetes?.ended === undefined ? "" : `: it ended and is started again (${kubernetes.ended})`;
     const held = kubernetes?.held === undefined ? undefined : `: it is held back: ${kubernetes.held}`;
-    const why = held ?? (waits.length === 0 ? ended : `: it is not started without ${waits.join(" and ")}`);
+    const reason =
+      held ??
+      (missingPrerequisites.length === 0 ? ended : `: it is not started without ${missingPrerequisites.join(" and ")}`);
     checks.push({
       name: "k0s",
       ok: isActive,
       ...(isActive
         ? {}
-        : { message: kubernetes === undefined ? "could not be asked" : `${kubernetes.service} is not active${why}` }),
+        : {
+            message: kubernetes === undefined ? "could not be asked" : `${kubernetes.service} is not active${reason}`,
+          }),
     });
-    const said = kubernetes?.nodeMessage;
-    if (kubernetes?.nodeReady !== true && said !== undefined) {
-      const what = kubernetes?.nodeReady === false ? "not ready" : "whether it is ready is not known";
+    const nodeMessage = kubernetes?.nodeMessage;
+    if (kubernetes?.nodeReady !== true && nodeMessage !== undefined) {
+      const summary = kubernetes?.nodeReady === false ? "not ready" : "whether it is ready is not known";
       const isStarting = kubernetes?.nodeStarting === true;
       checks.push({
         name: "node",
         ok: false,
-        message: `${isStarting ? "starting for the first time" : what}: ${said}`,
+        message: `${isStarting ? "starting for the first time" : summary}: ${nodeMessage}`,
       });
     }
   }
-  for (const name of found.unread) checks.push({ name, ok: false, message: "could not be read" });
-  for (const array of found.arrays) {
-    const isFine = WORKING.has(array.state);
+  for (const name of inputs.unread) checks.push({ name, ok: false, message: "could not be read" });
+  for (const array of inputs.arrays) {
+    const isFine = WORKING_ARRAY_STATES.has(array.state);
     const advice = array.awaitsStart === undefined ? "" : `; ${startAdvice(array.name, array.awaitsStart)}`;
     const message = `${array.state}, ${countMembers(array)}${advice}`;
     checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
   }
   if (!isServing) return checks;
-  if (found.gone.length > 0) {
-    const message = `this node entered service with ${found.gone.join(", ")} and does not have it: k0s is not started without; give it back to the machine (a fixed address, or a reservation), or move the node (cctl cluster move)`;
+  if (inputs.gone.length > 0) {
+    const message = `this node entered service with ${inputs.gone.join(", ")} and does not have it: k0s is not started without; give it back to the machine (a fixed address, or a reservation), or move the node (cctl cluster move)`;
     checks.push({ name: "address", ok: false, message });
   }
-  if (found.lost !== undefined) checks.push({ name: "cluster", ok: false, message: found.lost });
-  if (found.ended.length > 0) checks.push({ name: "certificates", ok: false, message: found.ended.join("; ") });
-  for (const { name, message } of found.troubles) checks.push({ name, ok: false, message });
-  for (const { name, state } of found.volumes) {
+  if (inputs.lost !== undefined) checks.push({ name: "cluster", ok: false, message: inputs.lost });
+  if (inputs.ended.length > 0) checks.push({ name: "certificates", ok: false, message: inputs.ended.join("; ") });
+  for (const { name, message } of inputs.troubles) checks.push({ name, ok: false, message });
+  for (const { name, state } of inputs.volumes) {
     const isOpen = state === "open";
     const message =
       state === "locked"
@@ -101,23 +109,23 @@ export function judgeHealth(found: Judged): readonly Check[] {
         : "the device that it lies on is missing";
     checks.push({ name: `volume ${name}`, ok: isOpen, ...(isOpen ? {} : { message }) });
   }
-  for (const { path, mounted } of found.mounts) {
+  for (const { path, mounted } of inputs.mounts) {
     checks.push({ name: `mount ${path}`, ok: mounted, ...(mounted ? {} : { message: "not mounted" }) });
   }
-  for (const { name, up } of found.overlay) {
+  for (const { name, up } of inputs.overlay) {
     checks.push({ name: `overlay ${name}`, ok: up, ...(up ? {} : { message: "down" }) });
   }
-  for (const { name, problem } of found.addons) {
+  for (const { name, problem } of inputs.addons) {
     checks.push({ name: `add-on ${name}`, ok: problem === undefined, ...(problem && { message: problem }) });
   }
-  if (found.ha?.state !== undefined) {
-    const problem = problemOf(found.ha);
+  if (inputs.ha?.state !== undefined) {
+    const problem = describeVipProblem(inputs.ha);
     checks.push({ name: "virtual address", ok: problem === undefined, ...(problem && { message: problem }) });
   }
   return checks;
 }
 
-function problemOf({ vip, holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): string | undefined {
+function describeVipProblem({ vip, holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): string | undefined {
   if (state === "unheld") return `nobody answers for ${vip}`;
   if (state !== "contested") return undefined;
   return `${vip} has more than one holder: ${[...(holder === true ? ["this node"] : []), ...others].join(" and ")}`;
@@ -126,23 +134,26 @@ function problemOf({ vip, holder, others = [], state }: NonNullable<NodeAnswer["
 export function verdictOf(checks: readonly Check[]): NodeAnswer["health"]["verdict"] {
   const failed = checks.filter(({ ok }) => !ok);
   if (failed.length === 0) return "healthy";
-  const isLost = failed.some(
+  const isCritical = failed.some(
     ({ name, message }) =>
-      ["k0s", "state", "board", QUORUM_CHECK].includes(name) || LOST.has(message?.split(",")[0] ?? ""),
+      ["k0s", "state", "board", QUORUM_CHECK].includes(name) || FAILED_ARRAY_STATES.has(message?.split(",")[0] ?? ""),
   );
-  return isLost ? "unhealthy" : "degraded";
+  return isCritical ? "unhealthy" : "degraded";
 }
 
-/** In words. */
+/** Returns a message for each failed check. */
 export const failedIn = (checks: readonly Check[]): readonly string[] =>
   checks.flatMap(({ name, ok, message }) => (ok ? [] : [message === undefined ? name : `${name}: ${message}`]));
 
-/** A time server may take back a few seconds of what it gave. */
-const STEP_MS = 60_000;
+/** An NTP server may step the clock back by a few seconds. */
+const CLOCK_STEP_TOLERANCE_MS = 60_000;
 
-/** A clock that fell back: certificates made since then are not valid yet, and k0s does not start with them. */
+/**
+ * Reports a clock that is behind the last confirmed time. Certificates issued since then are not yet valid, and k0s
+ * does not start with them.
+ */
 export function clockTrouble(nowMs: number, confirmedMs: number): readonly Trouble[] {
-  if (nowMs + STEP_MS >= confirmedMs) return [];
+  if (nowMs + CLOCK_STEP_TOLERANCE_MS >= confirmedMs) return [];
   const [now, later] = [nowMs, confirmedMs].map((ms) => new Date(ms).toISOString());
   const message = `it says ${now}, but it is after ${later}: a time server, \`cctl time set\` or the key s of the console sets it`;
   return [{ name: "clock", message }];

@@ -8,8 +8,8 @@ import type { NodeReadiness } from "../node/first-start.ts";
 import { judgeHealth } from "./health.ts";
 import { readKubernetes } from "./kubernetes-status.ts";
 
-/** How it stands, and the checks that fail over it. */
-async function look(unit: Partial<FakeUnit>, readiness?: NodeReadiness, files: Record<string, string> = {}) {
+/** Returns the Kubernetes status and the health checks that fail because of it. */
+async function inspect(unit: Partial<FakeUnit>, readiness?: NodeReadiness, files: Record<string, string> = {}) {
   const host = fakeHost({ files, units: { "k0scontroller.service": unit } });
   const collectors = { readiness: async () => readiness };
   const kubernetes = await readKubernetes(
@@ -17,10 +17,10 @@ async function look(unit: Partial<FakeUnit>, readiness?: NodeReadiness, files: R
     undefined,
     async () => "v1",
   );
-  return { kubernetes, failed: failedOver(kubernetes) };
+  return { kubernetes, failed: failedChecks(kubernetes) };
 }
 
-function failedOver(kubernetes: K0sStanding | undefined): readonly (string | undefined)[] {
+function failedChecks(kubernetes: K0sStanding | undefined): readonly (string | undefined)[] {
   const nothing = { problems: [], unread: [], arrays: [], mounts: [], volumes: [], overlay: [], gone: [], ended: [] };
   const rest = {
     isInService: true,
@@ -35,16 +35,16 @@ function failedOver(kubernetes: K0sStanding | undefined): readonly (string | und
     .map(({ name, message }) => `${name}: ${message}`);
 }
 
-test("a node that starts for the first time is starting, with what it waits for", async () => {
+test("reports a node on its first start as starting, with what it waits for", async () => {
   const why = "waiting for the network plug-in";
-  const { kubernetes, failed } = await look({ activeState: "active" }, { isReady: false, isStarting: true, why });
+  const { kubernetes, failed } = await inspect({ activeState: "active" }, { isReady: false, isStarting: true, why });
   expect(kubernetes).toMatchObject({ nodeReady: false, nodeStarting: true, nodeMessage: why });
   expect(failed).toEqual([`node: starting for the first time: ${why}`]);
 });
 
-test("k0s that systemd is about to start again says why it ended", async () => {
+test("reports why k0s exited while systemd is about to restart it", async () => {
   const journal = ["Error: Etcd health-check timed out", "k0scontroller.service: Failed with result 'exit-code'."];
-  const { kubernetes, failed } = await look({ activeState: "activating", subState: "auto-restart", journal });
+  const { kubernetes, failed } = await inspect({ activeState: "activating", subState: "auto-restart", journal });
   expect(kubernetes).toMatchObject({ active: false, ended: "Etcd health-check timed out" });
   expect(failed).toEqual([
     "k0s: k0scontroller.service is not active: it ended and is started again (Etcd health-check timed out)",
@@ -56,8 +56,8 @@ test.each([
   ["/run/corium/apply-open", "", "an interrupted change is being rolled back"],
   ["/var/lib/corium/state/restore-open", "", "a restore is replacing its data"],
   ["/var/lib/corium/reset-erasing", "", "a reset is erasing this node"],
-])("k0s that %s holds back is reported with the reason", async (path, text, held) => {
-  const { kubernetes, failed } = await look({ activeState: "inactive" }, undefined, { [path]: text });
+])("reports why k0s is held back by %s", async (path, text, held) => {
+  const { kubernetes, failed } = await inspect({ activeState: "inactive" }, undefined, { [path]: text });
   expect(kubernetes).toMatchObject({ active: false, held });
   expect(failed).toEqual([`k0s: k0scontroller.service is not active: it is held back: ${held}`]);
 });

@@ -1,4 +1,4 @@
-/** k0s and its Node, for a status: asked of systemd, k0s and Kubernetes, each on its own. */
+/** Reads the status of k0s and its Node by querying systemd, k0s and Kubernetes independently. */
 import type { Document } from "../../config/document.ts";
 import { readLastError } from "../../k0s/service/control.ts";
 import { isBetweenRuns } from "../../k0s/service/exits.ts";
@@ -27,21 +27,21 @@ export async function readKubernetes(
   const status = await host.systemd.status(service);
   if (!status.ok || status.value.loadState === "not-found") return undefined;
   const isActive = status.value.activeState === "active";
-  // systemd answers at once; k0s itself may not, and then what it would have said is left out.
-  const [asked, readiness, ended] = await Promise.all([
+  // systemd responds immediately, but k0s may not. Anything that k0s does not report in time is omitted.
+  const [reportedVersion, readiness, lastError] = await Promise.all([
     part(readVersion(), undefined),
     isActive ? part(collectors.readiness(document), undefined) : undefined,
     isBetweenRuns(status.value) ? part(readLastError(host, unit), undefined) : undefined,
   ]);
-  const held = isActive ? undefined : await part(readHoldReason(host, paths), undefined);
-  const version = asked ?? state.baseline.get()?.k0sVersion;
+  const holdReason = isActive ? undefined : await part(readHoldReason(host, paths), undefined);
+  const version = reportedVersion ?? state.baseline.get()?.k0sVersion;
   if (version === undefined) return undefined;
   return {
     version,
     service,
     active: isActive,
-    ...(held === undefined ? {} : { held }),
-    ...(ended === undefined ? {} : { ended }),
+    ...(holdReason === undefined ? {} : { held: holdReason }),
+    ...(lastError === undefined ? {} : { ended: lastError }),
     ...(readiness?.isReady === undefined ? {} : { nodeReady: readiness.isReady }),
     ...(readiness?.isStarting === undefined ? {} : { nodeStarting: readiness.isStarting }),
     ...(readiness?.why === undefined ? {} : { nodeMessage: readiness.why }),

@@ -1,11 +1,14 @@
 /** Describes a node that has lost its cluster membership. */
 import type { Membership } from "../../k0s/membership/parse.ts";
 
-/** What two looks agree on; empty while nothing is wrong. */
+/**
+ * A loss of cluster membership that two consecutive checks have confirmed. The object is empty while the node is a
+ * member.
+ */
 export interface Lost {
   readonly is?: Exclude<Membership, "known">;
   readonly sinceMs?: number;
-  /** The way back. */
+  /** A hint on how to rejoin the cluster. */
   readonly cure?: string;
 }
 
@@ -15,6 +18,6 @@ export const SAID: Readonly<Record<Exclude<Membership, "known">, string>> = {
   foreign: "who answers as the API server can't prove to be of the cluster that this node joined",
 };
 
-/** Also for a status: with the way back. */
+/** Formats a membership loss with its start time and recovery hint. Returns undefined if there is none. */
 export const tellLost = ({ is, sinceMs, cure }: Lost): string | undefined =>
   is === undefined ? undefined : `${SAID[is]} (since ${new Date(sinceMs ?? 0).toISOString()}); ${cure ?? ""}`;

@@ -2,6 +2,9 @@ import { withDeadline } from "../node/deadline.ts";
 
 const PART_TIMEOUT_MS = 8_000;
 
-/** A report that hangs or fails is left out, never guessed. */
-export const part = <T>(work: Promise<T>, otherwise: T): Promise<T> =>
-  withDeadline(work, PART_TIMEOUT_MS, otherwise).catch(() => otherwise);
+/**
+ * Awaits one part of the status, and returns `fallback` if it fails or times out. A missing part is omitted, never
+ * guessed.
+ */
+export const part = <T>(work: Promise<T>, fallback: T): Promise<T> =>
+  withDeadline(work, PART_TIMEOUT_MS, fallback).catch(() => fallback);

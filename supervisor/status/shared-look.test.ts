@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 
 import { RECENT_MS, sharedLook } from "./shared-look.ts";
 
-/** Each look answers with its number, when the test ends it. */
-function rig() {
+/** Creates a cache whose snapshots resolve to their sequence number when the test calls `end`. */
+function createFixture() {
   const world = { atMs: 0, revision: 0 };
   const looks: PromiseWithResolvers<number>[] = [];
   const take = (): Promise<number> => (looks[looks.length] = Promise.withResolvers<number>()).promise;
@@ -16,20 +16,20 @@ function rig() {
   return { world, looks, shared, end, ask };
 }
 
-test("twenty who ask at once share one look, and nothing is looked at before or afterwards", async () => {
-  const { world, looks, shared, end } = rig();
+test("twenty concurrent callers share one snapshot, and none is taken without a request", async () => {
+  const { world, looks, shared, end } = createFixture();
   expect(looks).toHaveLength(0);
-  const asked = Array.from({ length: 20 }, shared.recent);
+  const requests = Array.from({ length: 20 }, shared.recent);
   await end();
-  expect(new Set(await Promise.all(asked))).toEqual(new Set([1]));
+  expect(new Set(await Promise.all(requests))).toEqual(new Set([1]));
   world.atMs += 60_000;
   shared.outdate();
   await end();
   expect(looks).toHaveLength(1);
 });
 
-test("a look's age counts from its beginning, however long it took", async () => {
-  const { world, shared, end, ask } = rig();
+test("counts a snapshot's age from its start, however long it took", async () => {
+  const { world, shared, end, ask } = createFixture();
   void shared.recent();
   world.atMs = RECENT_MS - 1;
   await end();
@@ -39,8 +39,8 @@ test("a look's age counts from its beginning, however long it took", async () =>
   expect(await ask(shared.now)).toBe(3);
 });
 
-test.each(["recorded", "told"])("what was %s during a look is not answered by that look", async (how) => {
-  const { world, looks, shared, end } = rig();
+test.each(["recorded", "told"])("takes a new snapshot if a change is %s while one is in progress", async (how) => {
+  const { world, looks, shared, end } = createFixture();
   const before = shared.recent();
   if (how === "told") shared.outdate();
   else world.revision += 1;
@@ -51,16 +51,16 @@ test.each(["recorded", "told"])("what was %s during a look is not answered by th
   expect(await Promise.all([before, ...after])).toEqual([1, 2, 2]);
 });
 
-test("a console does not see the world before a change that it has asked for", async () => {
-  const { shared, ask } = rig();
+test("gives a console a new snapshot after an invalidation", async () => {
+  const { shared, ask } = createFixture();
   const screen = () => shared.within(3_000);
   expect([await ask(screen), await ask(screen)]).toEqual([1, 1]);
   shared.outdate();
   expect(await ask(screen)).toBe(2);
 });
 
-test("a look that failed is not remembered", async () => {
-  const { looks, shared, ask } = rig();
+test("does not cache a failed snapshot", async () => {
+  const { looks, shared, ask } = createFixture();
   const failing = shared.recent();
   looks[0]?.reject(new Error("broken"));
   await expect(failing).rejects.toThrow("broken");

@@ -1,21 +1,29 @@
-/** One look at the machine answers all who ask at about the same time. Nothing is looked at until somebody asks. */
+/**
+ * Lets callers that arrive at about the same time share one snapshot of the machine. A snapshot is taken only on
+ * request.
+ */
 import type { Clock } from "../../lib/core/ports.ts";
 
-/** For so long from its beginning a look may answer for the machine, where nothing is known to have happened. */
+/** A snapshot may be reused for this long after it started, as long as no change is known. */
 export const RECENT_MS = 1_000;
 
 export interface SharedLook<T> {
-  /** By a look that begins after the question: what ended meanwhile would still be under way in an older one. */
+  /**
+   * Returns a snapshot that starts after this call, because an older one could show finished work as still in progress.
+   */
   readonly now: () => Promise<T>;
-  /** By one that began within RECENT_MS, and after the last change that is known. */
+  /** Returns a snapshot that started within RECENT_SNAPSHOT_MAX_AGE_MS and after the last known change. */
   readonly recent: () => Promise<T>;
-  /** For a screen that asks again and again: by one that is under way or ended within that time, unless it is outdated. */
+  /**
+   * Returns a snapshot that is in progress or finished within `maxAgeMs`, unless it was invalidated. Meant for a screen
+   * that polls.
+   */
   readonly within: (maxAgeMs: number) => Promise<T>;
-  /** Something was changed, which no look that has begun shows for sure. */
+  /** Invalidates the current snapshot after a change that it may not include. */
   readonly outdate: () => void;
 }
 
-interface Look<T> {
+interface Snapshot<T> {
   readonly answer: Promise<T>;
   readonly beganMs: number;
   readonly revision: number;
@@ -23,40 +31,46 @@ interface Look<T> {
   isOutdated?: true;
 }
 
-/** `revision`: another number after each write to the records, by whichever process. */
+/**
+ * Creates a cache of snapshots taken by `take`. `revision` must return a new number after each database write by any
+ * process.
+ */
 export function sharedLook<T>(
   take: () => Promise<T>,
   clock: Pick<Clock, "monotonicMs">,
   revision: () => number,
 ): SharedLook<T> {
-  let latest: Look<T> | undefined;
-  /** Begins when the one that is under way ends. */
+  let latest: Snapshot<T> | undefined;
+  /** The queued snapshot, which starts when the current one finishes. */
   let next: Promise<T> | undefined;
 
-  async function begin(): Promise<T> {
+  async function startSnapshot(): Promise<T> {
     next = undefined;
-    const look: Look<T> = { revision: revision(), beganMs: clock.monotonicMs(), answer: take() };
-    latest = look;
+    const snapshot: Snapshot<T> = { revision: revision(), beganMs: clock.monotonicMs(), answer: take() };
+    latest = snapshot;
     try {
-      return await look.answer;
+      return await snapshot.answer;
     } catch (thrown) {
-      look.isOutdated = true;
+      snapshot.isOutdated = true;
       throw thrown;
     } finally {
-      look.endedMs = clock.monotonicMs();
+      snapshot.endedMs = clock.monotonicMs();
     }
   }
 
   const now = (): Promise<T> =>
     next ??
-    (latest === undefined || latest.endedMs !== undefined ? begin() : (next = latest.answer.then(begin, begin)));
-  const ifStill = (isGood: (look: Look<T>) => boolean): Promise<T> =>
-    latest !== undefined && latest.isOutdated !== true && isGood(latest) ? latest.answer : now();
+    (latest === undefined || latest.endedMs !== undefined
+      ? startSnapshot()
+      : (next = latest.answer.then(startSnapshot, startSnapshot)));
+  const reuseIf = (isUsable: (snapshot: Snapshot<T>) => boolean): Promise<T> =>
+    latest !== undefined && latest.isOutdated !== true && isUsable(latest) ? latest.answer : now();
 
   return {
     now,
-    recent: () => ifStill((look) => clock.monotonicMs() - look.beganMs < RECENT_MS && look.revision === revision()),
-    within: (maxAgeMs) => ifStill(({ endedMs }) => endedMs === undefined || clock.monotonicMs() - endedMs < maxAgeMs),
+    recent: () =>
+      reuseIf((snapshot) => clock.monotonicMs() - snapshot.beganMs < RECENT_MS && snapshot.revision === revision()),
+    within: (maxAgeMs) => reuseIf(({ endedMs }) => endedMs === undefined || clock.monotonicMs() - endedMs < maxAgeMs),
     outdate() {
       if (latest !== undefined) latest.isOutdated = true;
     },

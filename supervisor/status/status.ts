@@ -1,4 +1,7 @@
-/** What the node says of itself. Collected when asked; each part on its own, so that one that hangs hides no other. */
+/**
+ * Collects the node's status on request. Each part is collected independently, so that one that hangs does not hide the
+ * others.
+ */
 import type { HealthAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { last } from "../../lib/core/last.ts";
@@ -36,7 +39,10 @@ import { fullDisk } from "../node/state-disk.ts";
 
 type Volumes = NonNullable<NodeAnswer["storage"]["volumes"]>;
 
-/** The domains' own reports; filled by the composition root, which knows them all. */
+/**
+ * Reads the status of each subsystem. The composition root provides the implementations, because only it knows all
+ * subsystems.
+ */
 export interface Collectors {
   arrays(document: Document | undefined): Promise<NodeAnswer["storage"]["arrays"]>;
   mounts(document: Document | undefined): Promise<NodeAnswer["storage"]["mounts"]>;
@@ -44,11 +50,11 @@ export interface Collectors {
   care(): Promise<NodeAnswer["storage"]["care"]>;
   overlay(document: Document | undefined): Promise<NodeAnswer["overlay"]>;
   ha(document: Document | undefined): Promise<NodeAnswer["ha"]>;
-  /** Addresses (without prefix) that the machine has now; undefined where that can't be read. */
+  /** Returns the machine's current addresses without prefix length, or undefined if they cannot be read. */
   addresses(): Promise<readonly string[] | undefined>;
-  /** What Kubernetes says of its Node; absent where there is no kubelet that has joined. */
+  /** Returns the readiness that Kubernetes reports for this Node, or undefined if no kubelet has joined. */
   readiness(document: Document | undefined): Promise<NodeReadiness | undefined>;
-  /** Absent while the machine still boots. */
+  /** Returns the hardware summary, or undefined while the machine is still booting. */
   hardware(): Promise<NodeAnswer["machine"]>;
 }
 
@@ -63,22 +69,25 @@ export interface StatusInput {
   readonly bootstrap: BootstrapControl;
   readonly collectors: Collectors;
   readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
-  /** That the cluster does not know this node any more, as it was watched. */
+  /** Returns the loss of cluster membership that the membership watch has detected, if any. */
   readonly lost?: () => Lost;
-  /** How it stands with the cluster's add-ons, as it was watched. */
+  /** Returns the state of the cluster's add-ons from the add-on watch. */
   readonly addons?: () => NodeAnswer["addons"];
-  /** The members of etcd, as they were watched. */
+  /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
-  /** What else is wrong in the cluster, as it was watched. */
+  /** Returns the other cluster problems that watches have detected. */
   readonly troubles?: () => readonly Trouble[];
 }
 
 export interface Status {
-  /** `isJudged`: with the verdict over all checks, for which the machine is looked at. */
-  health(isJudged?: boolean): Promise<HealthAnswer>;
-  /** Not older than that; default: as it is now. */
+  /** Returns the node's health. With `withVerdict`, it inspects the machine and includes the verdict of all checks. */
+  health(withVerdict?: boolean): Promise<HealthAnswer>;
+  /** Returns a status that is at most `maxAgeMs` old. By default it collects a fresh one. */
   node(maxAgeMs?: number): Promise<NodeAnswer>;
-  /** A second old at most, and younger than all that is recorded or was told by `outdate`. */
+  /**
+   * Returns a status that is at most a second old, and newer than the last database write and the last call of
+   * `outdate`.
+   */
   readonly recent: () => Promise<NodeAnswer>;
   readonly outdate: () => void;
   config(): Promise<ConfigStatus>;
@@ -89,7 +98,7 @@ type Phase = NodeAnswer["phase"];
 export function createStatus(input: StatusInput): Status {
   const { host, paths, state, collectors } = input;
   const readKnown = documentReader(state);
-  const readAwaited = awaitedReader(host, paths.stateDir, state);
+  const readPendingDocument = awaitedReader(host, paths.stateDir, state);
   const readBackups = standingReader(input);
   const readUsage = usageReader(host, paths);
   const readK0sVersion = k0sVersionReader(host);
@@ -98,13 +107,13 @@ export function createStatus(input: StatusInput): Status {
   const problems = (): readonly string[] => [
     ...(input.stateProblem === undefined ? [] : [input.stateProblem.message]),
     ...(input.boot?.problems ?? []),
-    // A newer release's document, or a damaged one: k0s runs on, but nothing can be compared with it any more.
+    // The document is from a newer release or is damaged. k0s keeps running, but drift can no longer be detected.
     ...(state.baseline.get() !== undefined && readKnown() === undefined
       ? ["the recorded document can't be read by this release; what runs is left as it is"]
       : []),
   ];
-  /** k0s is held back then, and nobody would know why. */
-  const halfReset = async (): Promise<readonly string[]> => {
+  /** An interrupted reset keeps k0s from starting, and nothing else would explain why. */
+  const findInterruptedReset = async (): Promise<readonly string[]> => {
     const erasing = await isErasing(host, paths);
     const isUnderWay = state.operations.running()?.kind === "reset";
     if (!erasing.ok || !erasing.value || isUnderWay) return [];
@@ -119,9 +128,9 @@ export function createStatus(input: StatusInput): Status {
   };
   const readConfig = configReader(input);
   const configStatus = async (facts: Omit<ConfigFacts, "k0sVersion">): Promise<ConfigStatus> => {
-    const open = state.operations.running();
-    if (open?.phase === "awaiting-confirmation") return awaitingStatus(open);
-    // k0s is a large program to start: not before there is anything to compare with.
+    const running = state.operations.running();
+    if (running?.phase === "awaiting-confirmation") return awaitingConfirmationStatus(running);
+    // Starting the k0s binary is expensive, so skip it until there is a baseline to compare with.
     const k0sVersion = state.baseline.get() === undefined ? undefined : await part(readK0sVersion(), undefined);
     return readConfig({ ...facts, k0sVersion });
   };
@@ -131,46 +140,53 @@ export function createStatus(input: StatusInput): Status {
     const document = known?.document;
     const machine = await readMachine(host);
     const unread: string[] = [];
-    const listed = async <T>(name: string, work: Promise<readonly T[]>): Promise<readonly T[]> => {
+    const collectList = async <T>(name: string, work: Promise<readonly T[]>): Promise<readonly T[]> => {
       const found = await part<readonly T[] | undefined>(work, undefined);
       if (found === undefined) unread.push(name);
       return found ?? [];
     };
-    const overlays = readAwaited().then((awaited) => collectors.overlay(awaited ?? document));
-    const using = part(readUsage(), undefined);
-    const caring = part(collectors.care(), null);
-    const backingUp = part(readBackups(document), null);
-    const [digest, bootstrap, kubernetes, arrays, mounts, volumes, overlay, ha, addresses, hardware, ends] =
-      await Promise.all([
-        readClusterDigest(
-          host,
-          state.baseline.get() === undefined ? undefined : document,
-          state.handover.done()?.stack,
-        ),
-        isInService() ? ("done" as const) : input.bootstrap.state(),
-        readKubernetes(input, document, readK0sVersion).catch(() => undefined),
-        listed("arrays", collectors.arrays(document)),
-        listed("mounts", collectors.mounts(document)),
-        listed("volumes", collectors.volumes(document)),
-        listed("overlay", overlays),
-        part(collectors.ha(document), undefined),
-        part(collectors.addresses(), undefined),
-        part(collectors.hardware(), undefined),
-        part(readCertificateEnds(host, paths, state), []),
-      ]);
-    const care = await caring;
+    const overlays = readPendingDocument().then((awaited) => collectors.overlay(awaited ?? document));
+    const pendingUsage = part(readUsage(), undefined);
+    const pendingDiskHealth = part(collectors.care(), null);
+    const pendingBackup = part(readBackups(document), null);
+    const [
+      digest,
+      bootstrap,
+      kubernetes,
+      arrays,
+      mounts,
+      volumes,
+      overlay,
+      ha,
+      addresses,
+      hardware,
+      certificateExpiries,
+    ] = await Promise.all([
+      readClusterDigest(host, state.baseline.get() === undefined ? undefined : document, state.handover.done()?.stack),
+      isInService() ? ("done" as const) : input.bootstrap.state(),
+      readKubernetes(input, document, readK0sVersion).catch(() => undefined),
+      collectList("arrays", collectors.arrays(document)),
+      collectList("mounts", collectors.mounts(document)),
+      collectList("volumes", collectors.volumes(document)),
+      collectList("overlay", overlays),
+      part(collectors.ha(document), undefined),
+      part(collectors.addresses(), undefined),
+      part(collectors.hardware(), undefined),
+      part(readCertificateEnds(host, paths, state), []),
+    ]);
+    const care = await pendingDiskHealth;
     if (care === null) unread.push("disk health");
-    const backup = await backingUp;
+    const backup = await pendingBackup;
     if (backup === null) unread.push("backup");
     const config = await configStatus({ hostname: machine.hostname, arrays, mounts, links: overlay, addresses });
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
     const addons = input.addons?.() ?? [];
-    // An overlay that is down says so itself: no router gives its address back.
-    const ofOverlays = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
+    // An overlay address never counts as lost. A down overlay has its own check, and a DHCP reservation would not help.
+    const overlayAddresses = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const etcd = input.etcd?.();
     const checks = judgeHealth({
-      problems: [...problems(), ...(await halfReset()), ...(await fullDisk(host, paths))],
+      problems: [...problems(), ...(await findInterruptedReset()), ...(await fullDisk(host, paths))],
       otherBoard: input.otherBoard,
       isInService: isInService(),
       bootstrap,
@@ -190,27 +206,27 @@ export function createStatus(input: StatusInput): Status {
         ...clockTrouble(nowMs, state.meta.timeFloorMs()),
       ],
       ended: tellEnds(
-        ends.filter((end) => end.kind !== "api" && end.notAfterMs <= nowMs),
+        certificateExpiries.filter((end) => end.kind !== "api" && end.notAfterMs <= nowMs),
         nowMs,
       ),
       gone:
         addresses === undefined
           ? []
-          : goneAddresses(state.baseline.get()?.addresses ?? {}, [...addresses, ...ofOverlays]),
+          : goneAddresses(state.baseline.get()?.addresses ?? {}, [...addresses, ...overlayAddresses]),
     });
     const claim = state.claim.get();
     const operation = state.operations.running();
     const upgrade = await input.upgrades?.status();
     const automatic = await readAutomatic(input, document, upgrade?.ok === true ? upgrade.value : undefined);
     const handover = handoverOf(state, document);
-    const usage = await using;
+    const usage = await pendingUsage;
     return {
       hostname: machine.hostname,
       machineID: machine.machineId,
       bootstrapped: isInService(),
       phase,
-      ...identityOf(known, state.baseline.get()),
-      os: { name: machine.osName, kernel: machine.kernel, booted: bootedOf(input) },
+      ...clusterIdentityOf(known, state.baseline.get()),
+      os: { name: machine.osName, kernel: machine.kernel, booted: bootedReleaseOf(input) },
       ...(upgrade?.ok === true && { upgrade: upgrade.value }),
       ...(automatic && { automatic }),
       ...(hardware === undefined ? {} : { machine: hardware }),
@@ -230,40 +246,43 @@ export function createStatus(input: StatusInput): Status {
       ...(backup && { backup }),
       config: {
         state: config.state,
-        reasons: config.reasons.map(inWords),
+        reasons: config.reasons.map(formatConfigReason),
         ...(config.state === "unconfigured" && document?.role !== undefined && { givenRole: document.role }),
         ...(digest === undefined ? {} : { clusterDigest: digest }),
       },
-      certificates: ends.map((end) => certificateOf(end, nowMs)),
-      ...(operation === undefined ? {} : { operation: shortOf(operation) }),
+      certificates: certificateExpiries.map((end) => certificateOf(end, nowMs)),
+      ...(operation === undefined ? {} : { operation: summarizeOperation(operation) }),
     };
   };
-  /** A look during which a first boot or an apply was recorded is half of each node: it is taken once more. */
-  const collectWhole = async (): Promise<NodeAnswer> => {
+  /**
+   * Collects again if a first boot or an apply was recorded meanwhile, because the result would mix the old and the new
+   * state.
+   */
+  const collectConsistent = async (): Promise<NodeAnswer> => {
     const recorded = (): string => `${isInService()} ${state.baseline.get()?.document.sha256 ?? ""}`;
     const before = recorded();
-    const answer = await collect();
-    return recorded() === before ? answer : collectWhole();
+    const snapshot = await collect();
+    return recorded() === before ? snapshot : collectConsistent();
   };
-  const looks = sharedLook(collectWhole, host.clock, () => state.revision());
-  const node = (maxAgeMs = 0): Promise<NodeAnswer> => (maxAgeMs > 0 ? looks.within(maxAgeMs) : looks.now());
+  const snapshots = sharedLook(collectConsistent, host.clock, () => state.revision());
+  const node = (maxAgeMs = 0): Promise<NodeAnswer> => (maxAgeMs > 0 ? snapshots.within(maxAgeMs) : snapshots.now());
   const recordedHealth = last<{ readonly role: Document["role"]; readonly phase: Phase | undefined }>();
 
   return {
-    async health(isJudged = false) {
+    async health(withVerdict = false) {
       const { role, phase: recorded } = recordedHealth(state.revision(), () => ({
         role: readKnown()?.document.role,
         phase: isInService() ? phaseOf("done") : undefined,
       }));
-      // In service nothing is asked of other programs unless somebody wants it: health answers under any load.
+      // On a node in service, a plain health check runs no programs, so that it responds under any load.
       const phase = recorded ?? phaseOf(await input.bootstrap.state());
-      const judged = isJudged ? (await node()).health : undefined;
-      const isDegraded = phase === "degraded" || (judged !== undefined && judged.verdict !== "healthy");
+      const evaluated = withVerdict ? (await node()).health : undefined;
+      const isDegraded = phase === "degraded" || (evaluated !== undefined && evaluated.verdict !== "healthy");
       return {
         status: isDegraded ? "degraded" : phase === "maintenance" ? "maintenance" : "ok",
         ...(role === undefined ? {} : { role }),
         version: input.version,
-        ...(judged === undefined ? {} : { verdict: judged.verdict, problems: failedIn(judged.checks) }),
+        ...(evaluated === undefined ? {} : { verdict: evaluated.verdict, problems: failedIn(evaluated.checks) }),
       };
     },
     async config() {
@@ -278,22 +297,22 @@ export function createStatus(input: StatusInput): Status {
       return configStatus({ hostname, arrays, mounts, links, addresses });
     },
     node,
-    recent: looks.recent,
-    outdate: looks.outdate,
+    recent: snapshots.recent,
+    outdate: snapshots.outdate,
   };
 }
 
-const inWords = ({ message, class: effect }: ConfigStatus["reasons"][number]): string =>
+const formatConfigReason = ({ message, class: effect }: ConfigStatus["reasons"][number]): string =>
   effect === undefined ? message : `${message} (${effect})`;
 
-/** Its files are neither as recorded nor anybody's doing but the operation's. */
-function awaitingStatus({ id, message }: Operation): ConfigStatus {
-  const what = message === undefined ? "" : `: ${message}`;
-  return { state: "pending", reasons: [{ code: "awaiting-confirmation", message: `operation ${id} waits${what}` }] };
+/** While an apply awaits confirmation, the files differ from the baseline because of that apply, which is not drift. */
+function awaitingConfirmationStatus({ id, message }: Operation): ConfigStatus {
+  const detail = message === undefined ? "" : `: ${message}`;
+  return { state: "pending", reasons: [{ code: "awaiting-confirmation", message: `operation ${id} waits${detail}` }] };
 }
 
-function identityOf(known: KnownDocument | undefined, baseline: Baseline | undefined): Partial<NodeAnswer> {
-  // A document that is not carried out yet says what the node shall be, not what it is.
+function clusterIdentityOf(known: KnownDocument | undefined, baseline: Baseline | undefined): Partial<NodeAnswer> {
+  // A document that has not been applied yet describes the desired state, not the current one.
   if (known === undefined || baseline === undefined) return {};
   const { role, cluster } = known.document;
   return {
@@ -303,7 +322,7 @@ function identityOf(known: KnownDocument | undefined, baseline: Baseline | undef
   };
 }
 
-function bootedOf({ boot, version }: StatusInput): NodeAnswer["os"]["booted"] {
+function bootedReleaseOf({ boot, version }: StatusInput): NodeAnswer["os"]["booted"] {
   return {
     ...(boot?.slot === undefined ? {} : { slot: boot.slot }),
     version,
@@ -311,7 +330,7 @@ function bootedOf({ boot, version }: StatusInput): NodeAnswer["os"]["booted"] {
   };
 }
 
-function shortOf(operation: Operation): NonNullable<NodeAnswer["operation"]> {
+function summarizeOperation(operation: Operation): NonNullable<NodeAnswer["operation"]> {
   const step = operation.steps.find(({ state }) => state === "running");
   return {
     id: operation.id,

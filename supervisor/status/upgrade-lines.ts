@@ -1,7 +1,7 @@
-/** The releases of a node in words, the same for cctl and the console. */
+/** Formats a node's releases, for both cctl and the console. */
 import type { ReleaseAnswer, UpgradeAnswer } from "../../api/upgrade.ts";
 
-/** With the beginning of its digest, which tells two builds of one version apart. */
+/** Formats a release as its version and the start of its digest, which distinguishes two builds of one version. */
 export const describeRelease = ({ version, digest }: ReleaseAnswer): string => `${version} (${digest.slice(0, 8)})`;
 
 export type ReleaseLine = readonly [label: "running" | "kept" | "target" | "previous" | "failed", text: string];

@@ -1,8 +1,8 @@
-/** What the files of /proc say of processors, memory and disks. Pure. */
+/** Parses CPU, memory and disk usage from the files in /proc. */
 import type { UsageAnswer } from "../../api/usage.ts";
 import { parseMemory } from "../../provision/machine/facts.ts";
 
-/** What only grows while the machine runs. */
+/** CPU and disk counters, which only increase while the machine runs. */
 export interface Counters {
   readonly atMs: number;
   readonly processor?: { readonly count: number; readonly busyTicks: number; readonly allTicks: number };
@@ -14,8 +14,8 @@ export interface Counters {
   }[];
 }
 
-const TICKS_A_SECOND = 100;
-/** In /proc/diskstats, whatever the disk's own are. */
+const TICKS_PER_SECOND = 100;
+/** /proc/diskstats always counts 512-byte sectors, whatever the disk's own sector size. */
 const SECTOR_BYTES = 512;
 const WHOLE_DISK = /^((s|v|xv)d[a-z]+|nvme\d+n\d+|mmcblk\d+)$/;
 
@@ -26,7 +26,7 @@ export function parseCounters(stat: string, diskstats: string, atMs: number): Co
     if (!WHOLE_DISK.test(name) || read === undefined || written === undefined || busyMs === undefined) return [];
     return [{ device: `/dev/${name}`, busyMs, readBytes: read * SECTOR_BYTES, writtenBytes: written * SECTOR_BYTES }];
   });
-  // The columns after the eighth, the time of guests, are part of the first two.
+  // The columns after the eighth hold guest time, which the first two already include.
   const ticks = /^cpu +(\d+(?: \d+){7})/.exec(stat)?.[1]?.split(" ").map(Number);
   if (ticks === undefined) return { atMs, disks };
   const [, , , idle = 0, waiting = 0] = ticks;
@@ -35,7 +35,7 @@ export function parseCounters(stat: string, diskstats: string, atMs: number): Co
   return { atMs, processor: { count, busyTicks: allTicks - idle - waiting, allTicks }, disks };
 }
 
-/** Without `before`: since the machine was started. */
+/** Computes CPU and disk utilization between two samples, or since boot if `before` is undefined. */
 export function sharesBetween(
   before: Counters | undefined,
   now: Counters,
@@ -46,18 +46,18 @@ export function sharesBetween(
     overSeconds: Math.round(spanMs / 1000),
     processor: now.processor && {
       count: now.processor.count,
-      ...share(now.processor.busyTicks - busyTicks, now.processor.allTicks - allTicks),
-      busySeconds: now.processor.busyTicks / TICKS_A_SECOND,
+      ...busyPercentOf(now.processor.busyTicks - busyTicks, now.processor.allTicks - allTicks),
+      busySeconds: now.processor.busyTicks / TICKS_PER_SECOND,
     },
     disks: now.disks.map(({ busyMs, ...disk }) => {
       const earlier = before?.disks.find(({ device }) => device === disk.device);
-      return { ...disk, ...share(busyMs - (earlier?.busyMs ?? 0), spanMs) };
+      return { ...disk, ...busyPercentOf(busyMs - (earlier?.busyMs ?? 0), spanMs) };
     }),
   };
 }
 
-/** None of a counter that began anew: another disk has got the name. */
-const share = (part: number, whole: number): { readonly busyPercent?: number } =>
+/** Omits the percentage if a counter went backwards, which happens when another disk takes over the device name. */
+const busyPercentOf = (part: number, whole: number): { readonly busyPercent?: number } =>
   part < 0 || whole <= 0 ? {} : { busyPercent: Math.min(100, Math.round((part / whole) * 1000) / 10) };
 
 export const parseLoad = (loadavg: string): readonly number[] | undefined =>

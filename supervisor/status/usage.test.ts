@@ -10,7 +10,7 @@ const stat = (user: number, idle: number): string =>
   `cpu  ${user} 0 0 ${idle} 100 0 0 0 7 0\ncpu0 1 1\ncpu1 1 1\nintr 5\n`;
 const disk = (name: string, busyMs: number): string => `   8  0 ${name} 1 0 4 0 1 0 8 0 0 ${busyMs} 0\n`;
 
-test("busy is what happened since an earlier look that is a second old at least", async () => {
+test("measures utilization against an earlier sample that is at least a second old", async () => {
   const host = fakeHost();
   const read = usageReader(host, paths);
   const after = async (ms: number, user: number, idle: number, busyMs: number) => {
@@ -23,11 +23,11 @@ test("busy is what happened since an earlier look that is a second old at least"
   expect((await after(5_000, 100, 800, 1_000))[0]).toBe(10);
   expect(await after(2_000, 400, 900, 1_500)).toEqual([75, [25], 2]);
   expect(await after(1, 400, 900, 1_500)).toEqual([75, [25], 2]);
-  // Another disk has got the name.
+  // Another disk has taken over the device name.
   expect(await after(3_000, 400, 1_500, 3)).toEqual([0, [undefined], 3]);
 });
 
-test("status has memory, load, the system's own filesystems and the warmest reading of each chip", async () => {
+test("reports memory, load, the system filesystems and the highest temperature of each chip", async () => {
   const chip = (at: number, files: Record<string, string>) =>
     Object.fromEntries(Object.entries(files).map(([name, text]) => [`/sys/class/hwmon/hwmon${at}/${name}`, text]));
   const files = {
@@ -50,11 +50,11 @@ test("status has memory, load, the system's own filesystems and the warmest read
   ]);
 });
 
-test("a machine that tells nothing has no figures", async () => {
+test("omits usage when the machine provides no data", async () => {
   expect(await statusOf(memoryState()).node()).not.toHaveProperty("usage");
 });
 
-test("this kernel's files are understood, and no program is started", async () => {
+test("parses the real kernel's files without starting a program", async () => {
   const exec = () => Promise.reject(new Error("a program was started"));
   const usage = await usageReader({ ...realHost(), exec }, { stateDir: "/" })();
   expect(usage?.processor?.load).toHaveLength(3);

@@ -1,14 +1,14 @@
-/** The figures of `top`, from /proc and /sys. No program is started, and nothing is read until somebody asks. */
+/** Reads resource usage, like `top`, from /proc and /sys. It starts no programs and reads only on request. */
 import type { UsageAnswer } from "../../api/usage.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { readTrimmed } from "../node/machine.ts";
 import { type Counters, parseCounters, parseLoad, parseMemoryUse, sharesBetween } from "./usage-figures.ts";
 
-/** The kernel counts in hundredths of a second: a shorter span says little. */
-const LEAST_SPAN_MS = 1_000;
-const SENSORS = "/sys/class/hwmon";
-/** Asking these is a command to a disk, and may keep it awake. */
+/** The kernel counts in hundredths of a second, so a shorter interval is too imprecise. */
+const MIN_SAMPLE_INTERVAL_MS = 1_000;
+const HWMON_DIRECTORY = "/sys/class/hwmon";
+/** These sensors are skipped, because reading them sends a command to a disk and may keep it awake. */
 const DISK_SENSORS = new Set(["drivetemp", "nvme"]);
 
 export function usageReader(host: Host, paths: Pick<Paths, "stateDir">): () => Promise<UsageAnswer | undefined> {
@@ -21,7 +21,7 @@ export function usageReader(host: Host, paths: Pick<Paths, "stateDir">): () => P
       readTemperatures(host),
     ]);
     const now = parseCounters(stat ?? "", diskstats ?? "", host.clock.monotonicMs());
-    if (newer === undefined || now.atMs - newer.atMs >= LEAST_SPAN_MS) [older, newer] = [newer, now];
+    if (newer === undefined || now.atMs - newer.atMs >= MIN_SAMPLE_INTERVAL_MS) [older, newer] = [newer, now];
     const { processor, disks, overSeconds } = sharesBetween(older, now);
     const load = parseLoad(loadavg ?? "");
     const memory = parseMemoryUse(meminfo ?? "");
@@ -37,19 +37,19 @@ export function usageReader(host: Host, paths: Pick<Paths, "stateDir">): () => P
   };
 }
 
-/** Whole: these files grow with processors, disks and pods. */
+/** Reads the file without a size limit, because these files grow with the number of CPUs, disks and pods. */
 async function readProc(host: Host, name: string): Promise<string | undefined> {
   const text = await host.files.readText(`/proc/${name}`);
   return text.ok ? text.value : undefined;
 }
 
-/** Those of `points` that are mounts of their own. */
+/** Returns the size and free space of the given paths that are mount points. */
 async function readFilesystems(
   host: Host,
-  points: readonly string[],
+  mountPoints: readonly string[],
 ): Promise<NonNullable<UsageAnswer["filesystems"]>> {
   const mounts = await readProc(host, "self/mounts");
-  const mounted = points.filter((path) => mounts?.includes(` ${path} `));
+  const mounted = mountPoints.filter((path) => mounts?.includes(` ${path} `));
   const found = await Promise.all(
     mounted.map(async (path) => {
       const [size, free] = await Promise.all([host.large.sizeBytes(path), host.large.freeBytes(path)]);
@@ -62,25 +62,27 @@ async function readFilesystems(
 type Temperature = NonNullable<UsageAnswer["temperatures"]>[number];
 
 async function readTemperatures(host: Host): Promise<readonly Temperature[]> {
-  const chips = await host.files.list(SENSORS);
-  const read = await Promise.all((chips.ok ? chips.value : []).map((chip) => readChip(host, `${SENSORS}/${chip}`)));
+  const chips = await host.files.list(HWMON_DIRECTORY);
+  const read = await Promise.all(
+    (chips.ok ? chips.value : []).map((chip) => readChip(host, `${HWMON_DIRECTORY}/${chip}`)),
+  );
   const found = read.filter((each) => each !== undefined);
-  // Each socket has a chip of the same name.
+  // Each CPU socket has a chip with the same name, so duplicates are numbered.
   return found.map((each, at) => {
     const earlier = found.slice(0, at).filter(({ sensor }) => sensor === each.sensor).length;
     return earlier === 0 ? each : { ...each, sensor: `${each.sensor} ${earlier + 1}` };
   });
 }
 
-async function readChip(host: Host, folder: string): Promise<Temperature | undefined> {
-  const sensor = await readTrimmed(host, `${folder}/name`);
+async function readChip(host: Host, directory: string): Promise<Temperature | undefined> {
+  const sensor = await readTrimmed(host, `${directory}/name`);
   if (sensor === undefined || DISK_SENSORS.has(sensor)) return undefined;
   const celsiusIn = async (name: string): Promise<number | undefined> => {
-    const celsius = Math.round(Number.parseInt((await readTrimmed(host, `${folder}/${name}`)) ?? "", 10) / 100) / 10;
-    // An input that nothing is wired to says 0, 127 or -128.
+    const celsius = Math.round(Number.parseInt((await readTrimmed(host, `${directory}/${name}`)) ?? "", 10) / 100) / 10;
+    // An unconnected sensor input reads 0, 127 or -128.
     return celsius !== 0 && celsius > -60 && celsius < 127 ? celsius : undefined;
   };
-  const names = await host.files.list(folder);
+  const names = await host.files.list(directory);
   const inputs = (names.ok ? names.value : []).filter((name) => /^temp\d+_input$/.test(name));
   const readings = await Promise.all(inputs.map(async (name) => ({ name, celsius: await celsiusIn(name) })));
   const [warmest] = readings.toSorted((a, b) => (b.celsius ?? -273) - (a.celsius ?? -273));

@@ -6,7 +6,10 @@ import type { VipMemory } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { virtualAddressOf } from "../../provision/machine/addresses.ts";
 
-/** `NodeAnswer.ha`: whether it is here is looked at now, who else has it was asked at most a minute ago. */
+/**
+ * Returns `NodeAnswer.ha`. Whether this node holds the virtual IP is checked now. The list of other holders is up to a
+ * minute old.
+ */
 export async function readHa(
   host: Host,
   document: Document | undefined,
@@ -15,12 +18,12 @@ export async function readHa(
   const vip = virtualAddressOf(document?.ha);
   if (vip === undefined) return undefined;
   const holder = await isHeldHere(host, vip);
-  // The address may just have come or gone: what is remembered is of the time before.
-  const isOfNow = holder !== undefined && holder === isHeld;
+  // The address may have just moved, in which case the watch's memory is out of date.
+  const isMemoryCurrent = holder !== undefined && holder === isHeld;
   return {
     vip,
     ...(holder === undefined ? {} : { holder }),
-    ...(isOfNow && others !== undefined ? { others } : {}),
-    ...(isOfNow && told !== undefined ? { state: told } : {}),
+    ...(isMemoryCurrent && others !== undefined ? { others } : {}),
+    ...(isMemoryCurrent && told !== undefined ? { state: told } : {}),
   };
 }

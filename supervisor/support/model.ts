@@ -1,4 +1,4 @@
-/** What a support archive is made from, and of. */
+/** The types that describe a support archive's inputs and contents. */
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
@@ -10,13 +10,13 @@ export interface SupportPorts {
   readonly version: string;
 }
 
-/** Neither is masked yet: that is done to all of them, in one place. */
+/** The unmasked content of one file in a support archive. archive.ts masks all of them in one place. */
 export type Content =
-  /** `note`: what is wrong with it, or missing from it. */
+  /** `note` describes what is wrong with the content or missing from it. */
   | { readonly text: string; readonly note?: string | undefined }
   | { readonly json: unknown; readonly note?: string | undefined };
 
-/** One file of the archive. One that can't be had throws, and is named with the reason. */
+/** One file of a support archive. If `read` throws, the archive's index lists the file as missing, with the reason. */
 export interface SupportPart {
   readonly name: string;
   readonly read: () => Content | Promise<Content>;

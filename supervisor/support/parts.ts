@@ -1,4 +1,4 @@
-/** What a supporter needs of a node: its records, its journal, its files, and what its tools say. */
+/** Lists the contents of a support archive: the node's records, journal, files and tool output. */
 import { callK0s } from "../../k0s/call.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "../../k0s/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
@@ -9,13 +9,13 @@ import { KERNEL } from "../logs/parse.ts";
 import { type Content, PART_BYTES, type SupportPart, type SupportPorts } from "./model.ts";
 import { shownDocument, shownK0sConfig } from "./shown.ts";
 
-const TOOL_MS = 10_000;
+const TOOL_TIMEOUT_MS = 10_000;
 const JOURNAL_LINES = 10_000;
-const JOURNAL_MS = 10_000;
+const JOURNAL_TIMEOUT_MS = 10_000;
 const FILE_BYTES = 1024 * 1024;
-const [OPERATIONS, ENTRIES] = [200, 5_000];
+const [MAX_OPERATIONS, MAX_ENTRIES] = [200, 5_000];
 
-/** Nothing that prints command lines or environments: those of pods are not ours to know. `wg show` hides its keys. */
+/** No tool here prints command lines or environments, because those of pods are private. `wg show` hides its keys. */
 const TOOLS: Readonly<Record<string, string>> = {
   lsblk: "lsblk --output=NAME,SIZE,TYPE,FSTYPE,MOUNTPOINTS,MODEL,SERIAL,STATE,RO",
   df: "df --human-readable --print-type --local --exclude-type=overlay --exclude-type=tmpfs",
@@ -29,15 +29,15 @@ const TOOLS: Readonly<Record<string, string>> = {
   boots: "journalctl --list-boots --no-pager",
 };
 
-const K0S: Readonly<Record<string, string>> = { status: "status" };
-const K0S_OF_CONTROLLERS: Readonly<Record<string, string>> = {
+const K0S_COMMANDS: Readonly<Record<string, string>> = { status: "status" };
+const K0S_CONTROLLER_COMMANDS: Readonly<Record<string, string>> = {
   nodes: "kubectl get nodes --output=wide",
   pods: "kubectl get pods --all-namespaces --output=wide",
 };
 
 const KERNEL_FILES = ["mdstat", "cmdline", "meminfo", "loadavg", "uptime", "version"];
 
-/** Each by itself, so that a k0s that says much does not push the rest out. */
+/** Each source is read separately, so that a verbose k0s does not crowd out the others. */
 const JOURNALS: Readonly<Record<string, JournalSource>> = {
   corium: { units: ["corium-*", "rauc.service"] },
   k0s: { units: ["k0scontroller.service", "k0sworker.service"] },
@@ -47,21 +47,26 @@ const JOURNALS: Readonly<Record<string, JournalSource>> = {
   "boot-previous": { units: [], boot: -1 },
 };
 
-const each = <T>(table: Readonly<Record<string, T>>, part: (name: string, row: T) => SupportPart): SupportPart[] =>
-  Object.entries(table).map(([name, row]) => part(name, row));
+const partsFromTable = <T>(
+  table: Readonly<Record<string, T>>,
+  part: (name: string, row: T) => SupportPart,
+): SupportPart[] => Object.entries(table).map(([name, row]) => part(name, row));
 
-/** What needs no database. */
+/** Returns the support archive parts that need no database: kernel files, journals and tool output. */
 export function machineParts({ host, paths }: SupportPorts, isController: boolean): readonly SupportPart[] {
-  const limits = { timeoutMs: TOOL_MS, maxOutputBytes: FILE_BYTES };
+  const limits = { timeoutMs: TOOL_TIMEOUT_MS, maxOutputBytes: FILE_BYTES };
   return [
     ...KERNEL_FILES.map((name) => ({ name: `machine/${name}.txt`, read: () => fileText(host, `/proc/${name}`) })),
     { name: "machine/boot.json", read: () => fileText(host, paths.bootFacts) },
-    ...each(JOURNALS, (name, source) => ({ name: `journal/${name}.log`, read: () => journalText(host, source) })),
-    ...each(TOOLS, (name, line) => ({
+    ...partsFromTable(JOURNALS, (name, source) => ({
+      name: `journal/${name}.log`,
+      read: () => journalText(host, source),
+    })),
+    ...partsFromTable(TOOLS, (name, line) => ({
       name: `machine/${name}.txt`,
       read: async () => toolText(await host.exec({ argv: line.split(" "), ...limits })),
     })),
-    ...each({ ...K0S, ...(isController && K0S_OF_CONTROLLERS) }, (name, line) => ({
+    ...partsFromTable({ ...K0S_COMMANDS, ...(isController && K0S_CONTROLLER_COMMANDS) }, (name, line) => ({
       name: `k0s/${name}.txt`,
       read: async () => toolText(await callK0s(host, line.split(" "), limits)),
     })),
@@ -74,17 +79,21 @@ export function recordParts({ host, state, paths }: SupportPorts): readonly Supp
     return { text: shownDocument((known ?? (await fileText(host, paths.config))).text) };
   };
   return [
-    { name: "operations.json", read: () => ({ json: state.operations.list(OPERATIONS) }) },
-    { name: "events.json", read: () => ({ json: state.events.last(ENTRIES) }) },
-    { name: "audit.json", read: () => ({ json: state.audit.last(ENTRIES) }) },
+    { name: "operations.json", read: () => ({ json: state.operations.list(MAX_OPERATIONS) }) },
+    { name: "events.json", read: () => ({ json: state.events.last(MAX_ENTRIES) }) },
+    { name: "audit.json", read: () => ({ json: state.audit.last(MAX_ENTRIES) }) },
     { name: "document.yaml", read: document },
   ];
 }
 
 const isPrivate = (path: string): boolean =>
-  path === K0S_JOIN_TOKEN || [keyFolder.path, K0S_MANIFESTS].some((folder) => `${path}/`.startsWith(`${folder}/`));
+  path === K0S_JOIN_TOKEN ||
+  [keyFolder.path, K0S_MANIFESTS].some((directory) => `${path}/`.startsWith(`${directory}/`));
 
-/** The rendered files as they are on the node, changes by hand included; never keys, the token or manifests. */
+/**
+ * Returns the rendered files as they are on the node, including manual changes. Keys, the join token and manifests are
+ * never included.
+ */
 export function renderedParts({ host, state }: SupportPorts): readonly SupportPart[] {
   const baseline = state.baseline.get();
   if (baseline === undefined) return [];
@@ -105,35 +114,36 @@ async function fileText({ files }: Host, path: string): Promise<{ readonly text:
   return { text: text.value };
 }
 
-/** What a tool says as it fails is kept: on a sick node that is the finding. */
+/** Keeps the output of a failing tool, because on a broken node that output is the evidence. */
 function toolText({ argv, stdout, stderr, exitCode, failure, timedOut, truncated }: ExecResult): Content {
   if (failure !== undefined) throw new Error(`${argv[0] ?? ""} can't be run (${failure})`);
-  // Half a secret is not recognised.
-  const whole = (text: string): string => (truncated || timedOut ? text.slice(0, text.lastIndexOf("\n") + 1) : text);
-  const text = whole(stdout) + whole(stderr);
-  if (timedOut) return { text, note: `no end in ${TOOL_MS / 1000} s` };
+  // Drop a truncated last line, because the mask would not recognize half of a secret.
+  const completeLines = (text: string): string =>
+    truncated || timedOut ? text.slice(0, text.lastIndexOf("\n") + 1) : text;
+  const text = completeLines(stdout) + completeLines(stderr);
+  if (timedOut) return { text, note: `no end in ${TOOL_TIMEOUT_MS / 1000} s` };
   if (exitCode !== 0) return { text, note: `exit status ${exitCode ?? "none"}` };
   return { text, note: truncated ? "its end is cut off" : undefined };
 }
 
-/** The newest lines, as many as there is room and time for. */
+/** Reads the newest journal lines, up to the size and time limits. */
 async function journalText(host: Host, source: JournalSource): Promise<Content> {
-  const untilMs = host.clock.monotonicMs() + JOURNAL_MS;
+  const untilMs = host.clock.monotonicMs() + JOURNAL_TIMEOUT_MS;
   const lines: string[] = [];
-  const found = (note?: string): Content => ({ text: lines.toReversed().join(""), note });
+  const toContent = (note?: string): Content => ({ text: lines.toReversed().join(""), note });
   let bytes = 0;
   for (let from: string | undefined; ;) {
     const page = await readPage(host, source, { direction: "older", from, count: PAGE_LINES });
     if (!page.ok && page.error.code === "no-boot") return { text: `${page.error.message}\n` };
-    if (!page.ok) return found(page.error.message);
+    if (!page.ok) return toContent(page.error.message);
     for (const { at, unit, level, message } of page.value.lines) {
       const line = `${at} ${unit} ${level} ${message}\n`;
       bytes += Buffer.byteLength(line);
-      if (bytes > PART_BYTES || lines.length === JOURNAL_LINES) return found();
+      if (bytes > PART_BYTES || lines.length === JOURNAL_LINES) return toContent();
       lines.push(line);
     }
     from = page.value.lines.at(-1)?.cursor;
-    if (!page.value.hasMore || from === undefined) return found();
-    if (host.clock.monotonicMs() > untilMs) return found(`only ${lines.length} lines were read in time`);
+    if (!page.value.hasMore || from === undefined) return toContent();
+    if (host.clock.monotonicMs() > untilMs) return toContent(`only ${lines.length} lines were read in time`);
   }
 }

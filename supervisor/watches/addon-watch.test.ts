@@ -10,14 +10,14 @@ import { addonWatcher } from "./addon-watch.ts";
 const UNIT = "k0scontroller.service";
 const MINUTE_MS = 60_000;
 
-interface Configured {
+interface ChartConfig {
   readonly name: string;
   readonly version?: string;
   readonly values?: string;
 }
 
-/** A single node with these add-ons; `look` is a minute later. */
-async function watched(charts: readonly Configured[]) {
+/** Creates a single node with these add-ons. `look` advances the clock by a minute and runs one round of the watch. */
+async function createWatchedNode(charts: readonly ChartConfig[]) {
   const k0s = fakeK0s({ slowness: 0 });
   const fake = fakeHost({ programs: { k0s: k0s.program }, units: { [UNIT]: { activeState: "inactive" } } });
   const state = memoryState();
@@ -30,7 +30,7 @@ async function watched(charts: readonly Configured[]) {
       throw new Error(line);
     },
   });
-  const restart = async (next: readonly Configured[]): Promise<void> => {
+  const restart = async (next: readonly ChartConfig[]): Promise<void> => {
     const configured = next.map((chart) => ({ namespace: "apps", chartname: `r/${chart.name}`, ...chart }));
     fake.put("/etc/k0s/k0s.yaml", JSON.stringify({ spec: { extensions: { helm: { charts: configured } } } }));
     await fake.systemd.restart(UNIT);
@@ -46,112 +46,112 @@ async function watched(charts: readonly Configured[]) {
 }
 
 describe("the state of add-ons", () => {
-  test("status said healthy while an add-on could not be installed", async () => {
-    const one = await watched([{ name: "web", version: "1.0.0" }, { name: "db" }]);
-    one.k0s.charts.fails = ({ releaseName }) => (releaseName === "web" ? "no matches for kind" : undefined);
-    // A first try may fail, and the next one succeed.
-    expect((await one.look())?.filter(({ problem }) => problem !== undefined)).toEqual([]);
+  test("reports an add-on that fails to install, and its recovery", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }, { name: "db" }]);
+    node.k0s.charts.fails = ({ releaseName }) => (releaseName === "web" ? "no matches for kind" : undefined);
+    // The first failure is not reported, because the next attempt may succeed.
+    expect((await node.look())?.filter(({ problem }) => problem !== undefined)).toEqual([]);
     const db = { name: "db", state: "released", namespace: "apps", version: "9.9.9" };
-    expect(await one.look()).toEqual([db, { name: "web", state: "failing", problem: "no matches for kind" }] as never);
-    await one.look();
-    expect(one.said()).toEqual(["add-on web: no matches for kind"]);
-    one.k0s.charts.fails = () => undefined;
-    await one.fake.clock.sleep(20 * MINUTE_MS);
-    expect((await one.look())?.map(({ state }) => state)).toEqual(["released", "released"]);
-    expect(one.said()).toContain("add-on web is well again");
+    expect(await node.look()).toEqual([db, { name: "web", state: "failing", problem: "no matches for kind" }] as never);
+    await node.look();
+    expect(node.said()).toEqual(["add-on web: no matches for kind"]);
+    node.k0s.charts.fails = () => undefined;
+    await node.fake.clock.sleep(20 * MINUTE_MS);
+    expect((await node.look())?.map(({ state }) => state)).toEqual(["released", "released"]);
+    expect(node.said()).toContain("add-on web is well again");
   });
 
-  test("a version that k0s reads as a number stopped every add-on in silence", async () => {
-    const one = await watched([{ name: "web", version: "1.10" }, { name: "db" }]);
-    await one.look();
-    const [db, web] = (await one.look()) ?? [];
+  test("reports a version that k0s parses as a number, which blocks every add-on", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.10" }, { name: "db" }]);
+    await node.look();
+    const [db, web] = (await node.look()) ?? [];
     expect([db?.state, web?.state]).toEqual(["pending", "refused"]);
     expect(web?.problem).toContain("no add-on of the cluster is installed, upgraded or removed");
   });
 
-  test("one that k0s does nothing for is told after a while, whatever hinders it", async () => {
-    const one = await watched([{ name: "web", version: "1.0.0" }]);
-    one.fake.programs.set("k0s", ({ argv }) => (argv.includes("get") ? JSON.stringify({ items: [] }) : ""));
-    expect((await one.look())?.[0]).toEqual({ name: "web", state: "pending" });
-    for (let minute = 0; minute < 17; minute += 1) await one.look();
-    expect(one.watcher.addons()?.[0]?.problem).toContain("k0s has done nothing for it");
+  test("reports an add-on that stays pending for too long", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    node.fake.programs.set("k0s", ({ argv }) => (argv.includes("get") ? JSON.stringify({ items: [] }) : ""));
+    expect((await node.look())?.[0]).toEqual({ name: "web", state: "pending" });
+    for (let minute = 0; minute < 17; minute += 1) await node.look();
+    expect(node.watcher.addons()?.[0]?.problem).toContain("k0s has done nothing for it");
   });
 
-  test("what an apply has just corrected was still called failing a minute later", async () => {
-    const one = await watched([{ name: "web", version: "1.0.0" }]);
-    one.k0s.charts.fails = () => "no matches for kind";
-    await one.look();
-    expect((await one.look())?.[0]?.problem).toBe("no matches for kind");
-    one.watcher.wake();
-    expect(one.watcher.addons()?.[0]?.problem).toBeUndefined();
+  test("clears a reported problem when woken after an apply", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    node.k0s.charts.fails = () => "no matches for kind";
+    await node.look();
+    expect((await node.look())?.[0]?.problem).toBe("no matches for kind");
+    node.watcher.wake();
+    expect(node.watcher.addons()?.[0]?.problem).toBeUndefined();
   });
 
-  test("a daemon that was restarted tells nothing twice, and stops when it is told to", async () => {
-    const one = await watched([{ name: "web", version: "1.0.0" }]);
-    one.k0s.charts.fails = () => "no matches for kind";
-    await one.look();
-    await one.look();
+  test("does not repeat events after a daemon restart, and stops on abort", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    node.k0s.charts.fails = () => "no matches for kind";
+    await node.look();
+    await node.look();
     const again = addonWatcher({
-      host: one.fake,
-      state: one.state,
+      host: node.fake,
+      state: node.state,
       isController: () => true,
       memoryPath: "/run/corium/addons.json",
       say: () => undefined,
     });
-    const over = new AbortController();
-    const watching = again.watch(over.signal);
-    while (again.addons()?.[0]?.problem === undefined) await one.fake.clock.sleep(1);
-    over.abort();
+    const stop = new AbortController();
+    const watching = again.watch(stop.signal);
+    while (again.addons()?.[0]?.problem === undefined) await node.fake.clock.sleep(1);
+    stop.abort();
     await watching;
-    expect(one.said()).toEqual(["add-on web: no matches for kind"]);
+    expect(node.said()).toEqual(["add-on web: no matches for kind"]);
   });
 
-  test("while an operation runs it is the one that looks after them", async () => {
-    const one = await watched([{ name: "web" }]);
-    one.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-    expect(await one.look()).toBeUndefined();
+  test("skips its checks while an operation runs", async () => {
+    const node = await createWatchedNode([{ name: "web" }]);
+    node.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
+    expect(await node.look()).toBeUndefined();
   });
 
   test("charts are listed over HTTPS, and with kubectl only if that fails", async () => {
-    const one = await watched([{ name: "web", version: "1.0.0" }]);
-    await one.look();
-    const runs = (): number => one.fake.calls.filter((call) => call.includes("kubectl")).length;
-    const [reports, runsBefore] = [await one.look(), runs()];
-    const body = Buffer.from(JSON.stringify({ items: one.k0s.charts.list() }));
-    one.fake.put(ADMIN_KUBECONFIG, KUBECONFIG);
-    one.fake.setHttp(async ({ url }) => ok({ status: 200, url, body }));
-    expect([await one.look(), runs()]).toEqual([reports, runsBefore]);
-    one.fake.setHttp(async ({ url }) => ok({ status: 503, url, body }));
-    expect([await one.look(), runs()]).toEqual([reports, runsBefore + 1]);
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    await node.look();
+    const runs = (): number => node.fake.calls.filter((call) => call.includes("kubectl")).length;
+    const [reports, runsBefore] = [await node.look(), runs()];
+    const body = Buffer.from(JSON.stringify({ items: node.k0s.charts.list() }));
+    node.fake.put(ADMIN_KUBECONFIG, KUBECONFIG);
+    node.fake.setHttp(async ({ url }) => ok({ status: 200, url, body }));
+    expect([await node.look(), runs()]).toEqual([reports, runsBefore]);
+    node.fake.setHttp(async ({ url }) => ok({ status: 503, url, body }));
+    expect([await node.look(), runs()]).toEqual([reports, runsBefore + 1]);
   });
 
-  test("a node without add-ons starts no program for them, but once", async () => {
-    const one = await watched([]);
-    await one.look();
-    await one.look();
-    expect(one.fake.calls.filter((call) => call.includes("kubectl"))).toHaveLength(1);
+  test("runs kubectl only once on a node without add-ons", async () => {
+    const node = await createWatchedNode([]);
+    await node.look();
+    await node.look();
+    expect(node.fake.calls.filter((call) => call.includes("kubectl"))).toHaveLength(1);
   });
 });
 
-describe("what k0s never gets out of by itself", () => {
-  test("an add-on that never was installed stayed for ever after it was deleted", async () => {
-    const one = await watched([{ name: "web", version: "1.0.0" }]);
-    one.k0s.charts.fails = () => "no matches for kind";
-    await one.look();
-    one.k0s.charts.remove("web", one.fake.clock.nowMs());
-    await one.look();
-    expect(one.k0s.charts.objects.size).toBe(0);
-    expect(one.said()).toEqual([expect.stringContaining("add-on web never was installed")]);
+describe("states that k0s cannot recover from by itself", () => {
+  test("finishes removing a deleted add-on that was never installed", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    node.k0s.charts.fails = () => "no matches for kind";
+    await node.look();
+    node.k0s.charts.remove("web", node.fake.clock.nowMs());
+    await node.look();
+    expect(node.k0s.charts.objects.size).toBe(0);
+    expect(node.said()).toEqual([expect.stringContaining("add-on web never was installed")]);
   });
 
-  test("an upgrade that a power cut ended was in progress for ever", async () => {
-    const one = await watched([{ name: "web", version: "1.0.0" }]);
-    await one.look();
-    one.k0s.charts.pending.set("apps web 2", one.fake.clock.nowMs());
-    await one.fake.clock.sleep(10_000);
-    await one.restart([{ name: "web", version: "1.1.0" }]);
-    await one.look();
-    expect(one.said()).toEqual(["an upgrade of add-on web was cut off, and is begun anew"]);
-    expect((await one.look())?.[0]).toMatchObject({ state: "released", version: "1.1.0" });
+  test("restarts an upgrade that a power loss interrupted", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
+    await node.look();
+    node.k0s.charts.pending.set("apps web 2", node.fake.clock.nowMs());
+    await node.fake.clock.sleep(10_000);
+    await node.restart([{ name: "web", version: "1.1.0" }]);
+    await node.look();
+    expect(node.said()).toEqual(["an upgrade of add-on web was cut off, and is begun anew"]);
+    expect((await node.look())?.[0]).toMatchObject({ state: "released", version: "1.1.0" });
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Watches the add-ons of the cluster on a controller that has some: tells what is wrong with one, and gets k0s out of what it
- * can't get out of by itself (docs/adr/0409-add-ons.md).
+ * Watches the cluster's add-ons from a controller. The watch reports their problems and repairs the states that k0s
+ * cannot recover from by itself (docs/adr/0409-add-ons.md).
  */
 import { pollCharts, readAsked, readRefused } from "../../k0s/charts/ask.ts";
 import { freeHeldUp, letGo } from "../../k0s/charts/mend.ts";
@@ -10,22 +10,22 @@ import { type AddonReport, reportAddons } from "../../k0s/charts/report.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface AddonWatch extends WatchPorts<"operations"> {
-  /** In service, and with a control plane to ask. */
+  /** Returns true if the node is in service and has a control plane to query. */
   readonly isController: () => boolean;
 }
 
 export interface AddonWatcher extends Watcher {
-  /** Undefined until the cluster has answered. */
+  /** Returns the latest add-on reports, or undefined until the cluster has responded once. */
   readonly addons: () => readonly AddonReport[] | undefined;
 }
 
 const POLL_MS = 60_000;
-/** While one of them is not released. */
-const SOON_MS = 20_000;
-/** Longer than helm waits for anything. */
-const LATE_MS = 15 * 60_000;
+/** The poll interval while any add-on is not released. */
+const FAST_POLL_MS = 20_000;
+/** This is longer than any Helm timeout. */
+const PENDING_TIMEOUT_MS = 15 * 60_000;
 
-const LATE =
+const PENDING_TIMEOUT_MESSAGE =
   "k0s has done nothing for it for a quarter of an hour: it makes what is missing when it starts (`cctl restart CONTROLLER k0scontroller`, of the controller that leads), and its log says what hinders it";
 
 function withoutProblem(report: AddonReport): AddonReport {
@@ -36,37 +36,39 @@ function withoutProblem(report: AddonReport): AddonReport {
 export function addonWatcher(watch: AddonWatch): AddonWatcher {
   const { host, state, isController, say } = watch;
   let reports: readonly AddonReport[] | undefined;
-  /** The add-ons whose trouble was told. */
+  /** Holds the names of the add-ons whose problem has been reported. */
   const memory = remembered<readonly string[]>(watch, []);
-  /** Wrong at the last look: a first try may fail, and the next one succeed a second later. */
+  /**
+   * The add-ons that failed at the last poll. One failure is not reported, because a retry may succeed a second later.
+   */
   let suspects: ReadonlySet<string> = new Set();
   const pendingSinceMs = new Map<string, number>();
 
-  const event = (severity: "info" | "error", message: string): void => {
+  const emitEvent = (severity: "info" | "error", message: string): void => {
     tell(watch, { kind: "addon", severity, message });
   };
 
-  const tellNews = async (found: readonly AddonReport[]): Promise<void> => {
-    const now = found.filter(({ problem }) => problem !== undefined).map(({ name }) => name);
-    const sure = now.filter((name) => suspects.has(name) || memory.value.includes(name));
-    suspects = new Set(now);
+  const reportChanges = async (found: readonly AddonReport[]): Promise<void> => {
+    const failing = found.filter(({ problem }) => problem !== undefined).map(({ name }) => name);
+    const confirmed = failing.filter((name) => suspects.has(name) || memory.value.includes(name));
+    suspects = new Set(failing);
     reports = found.map(({ problem, ...report }) =>
-      problem !== undefined && sure.includes(report.name) ? { ...report, problem } : report,
+      problem !== undefined && confirmed.includes(report.name) ? { ...report, problem } : report,
     );
     for (const { name, problem } of reports) {
-      if (problem !== undefined && !memory.value.includes(name)) event("error", `add-on ${name}: ${problem}`);
+      if (problem !== undefined && !memory.value.includes(name)) emitEvent("error", `add-on ${name}: ${problem}`);
     }
-    for (const name of memory.value.filter((each) => !sure.includes(each))) {
+    for (const name of memory.value.filter((each) => !confirmed.includes(each))) {
       const isGone = !found.some((report) => report.name === name);
-      event("info", `add-on ${name} is ${isGone ? "gone" : "well again"}`);
+      emitEvent("info", `add-on ${name} is ${isGone ? "gone" : "well again"}`);
     }
-    memory.value = sure;
-    // Before the mending, which may take long.
+    memory.value = confirmed;
+    // Save before the repairs, which may take a long time.
     await memory.save();
   };
 
-  /** Whatever keeps k0s from it, in whatever words. */
-  const withLate = (found: readonly AddonReport[]): readonly AddonReport[] => {
+  /** Flags add-ons that have been pending for too long, whatever the cause. */
+  const flagOverdue = (found: readonly AddonReport[]): readonly AddonReport[] => {
     const nowMs = host.clock.monotonicMs();
     for (const name of pendingSinceMs.keys()) {
       if (!found.some((report) => report.name === name && report.state === "pending")) pendingSinceMs.delete(name);
@@ -75,44 +77,45 @@ export function addonWatcher(watch: AddonWatch): AddonWatcher {
       if (report.state !== "pending") return report;
       const sinceMs = pendingSinceMs.get(report.name) ?? nowMs;
       pendingSinceMs.set(report.name, sinceMs);
-      return nowMs - sinceMs < LATE_MS ? report : { ...report, problem: LATE };
+      return nowMs - sinceMs < PENDING_TIMEOUT_MS ? report : { ...report, problem: PENDING_TIMEOUT_MESSAGE };
     });
   };
 
-  const mend = async (name: string, chart: ChartState): Promise<void> => {
+  const repair = async (name: string, chart: ChartState): Promise<void> => {
     if (isStuckLeaving(chart)) {
       const gone = await letGo(host, name, chart);
-      if (gone.ok) event("info", `add-on ${name} never was installed, and k0s could not let go of it: it was helped`);
+      if (gone.ok)
+        emitEvent("info", `add-on ${name} never was installed, and k0s could not let go of it: it was helped`);
       else say(gone.error.message);
     } else if (isHeldUp(chart)) {
       const freed = await freeHeldUp(host, name, chart);
       if (!freed.ok) say(freed.error.message);
-      else if (freed.value) event("info", `an upgrade of add-on ${name} was cut off, and is begun anew`);
+      else if (freed.value) emitEvent("info", `an upgrade of add-on ${name} was cut off, and is begun anew`);
     }
   };
 
-  const look = async (): Promise<void> => {
-    // Whoever changes them looks after them.
+  const poll = async (): Promise<void> => {
+    // A running operation monitors the add-ons that it changes.
     if (!isController() || state.operations.running()?.phase === "running") return;
-    const asked = await readAsked(host);
-    if (asked.size === 0 && reports?.length === 0) return;
+    const configured = await readAsked(host);
+    if (configured.size === 0 && reports?.length === 0) return;
     const charts = await pollCharts(host);
-    // k0s is down or starting, which its own check tells.
+    // k0s is down or starting, which its own health check reports.
     if (!charts.ok) return;
-    const refused = asked.size === 0 ? undefined : await readRefused(host);
-    await tellNews(withLate(reportAddons(charts.value, asked, { refused, nowMs: host.clock.nowMs() })));
-    for (const [name, chart] of charts.value) await mend(name, chart);
+    const refused = configured.size === 0 ? undefined : await readRefused(host);
+    await reportChanges(flagOverdue(reportAddons(charts.value, configured, { refused, nowMs: host.clock.nowMs() })));
+    for (const [name, chart] of charts.value) await repair(name, chart);
   };
 
   const pollMs = (): number => {
-    const isWell = reports?.every((report) => report.state === "released" && report.problem === undefined) ?? true;
-    return isWell && suspects.size === 0 ? POLL_MS : SOON_MS;
+    const isHealthy = reports?.every((report) => report.state === "released" && report.problem === undefined) ?? true;
+    return isHealthy && suspects.size === 0 ? POLL_MS : FAST_POLL_MS;
   };
-  const loop = watcher(watch, { look, memory, pollMs, failure: "add-ons could not be watched" });
+  const loop = watcher(watch, { look: poll, memory, pollMs, failure: "add-ons could not be watched" });
   return {
     ...loop,
     addons: () => reports,
-    // What was wrong before an operation may be well after it.
+    // An operation may have fixed the problems that were seen before it.
     wake() {
       reports = reports?.map(withoutProblem);
       suspects = new Set();

@@ -7,7 +7,7 @@ import { addressWatcher } from "./address-watch.ts";
 const trie = (...addresses: readonly string[]): string =>
   `Local:\n${addresses.map((address) => `     |-- ${address}\n        /32 host LOCAL\n`).join("")}`;
 
-async function live(plan: readonly (readonly [seconds: number, ...addresses: string[]])[]) {
+async function runTimeline(plan: readonly (readonly [seconds: number, ...addresses: string[]])[]) {
   const host = fakeHost({ files: { "/proc/net/fib_trie": trie("192.0.2.2") } });
   const state = memoryState();
   const ending = new AbortController();
@@ -29,8 +29,8 @@ async function live(plan: readonly (readonly [seconds: number, ...addresses: str
   return { said: state.events.last().map(({ kind, message }) => `${kind}: ${message}`), calls: host.calls };
 }
 
-test("another lease: the address that is gone is said once, and that it is back", async () => {
-  const { said, calls } = await live([
+test("reports a lost address once, and its return", async () => {
+  const { said, calls } = await runTimeline([
     [100, "192.0.2.77"],
     [1_000, "192.0.2.77", "192.0.2.2"],
     [1_100, "192.0.2.2"],
@@ -42,13 +42,13 @@ test("another lease: the address that is gone is said once, and that it is back"
   expect(calls.filter((call) => call.startsWith("exec"))).toEqual([]);
 });
 
-test("an address that comes late at boot, or is away for a moment, is not worth a word", async () => {
-  const { said } = await live([[0], [40, "192.0.2.2"], [200], [210, "192.0.2.2"], [300, "192.0.2.2"]]);
+test("ignores an address that arrives late at boot or disappears briefly", async () => {
+  const { said } = await runTimeline([[0], [40, "192.0.2.2"], [200], [210, "192.0.2.2"], [300, "192.0.2.2"]]);
   expect(said).toEqual([]);
 });
 
-test("addresses that come to the link later, of services or the virtual one, are no event and restart nothing", async () => {
-  const { said, calls } = await live([
+test("ignores additional addresses such as service IPs or the virtual IP", async () => {
+  const { said, calls } = await runTimeline([
     [100, "192.0.2.2", "192.0.2.50"],
     [200, "192.0.2.2", "192.0.2.50", "198.51.100.7"],
     [300, "192.0.2.2"],

@@ -1,46 +1,52 @@
-/** Says when an address goes that this node was bootstrapped with, and when it is back. Reads of /proc, no program. */
+/**
+ * Reports when an address that the node was bootstrapped with disappears or returns. The watch reads /proc and runs no
+ * programs.
+ */
 import { isHeldHere } from "../../k0s/vip/ask.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface AddressWatch extends WatchPorts {
-  /** None before the node is in service. */
+  /** Returns the recorded addresses. There are none before the node is in service. */
   readonly recorded: () => RecordedAddresses;
-  /** An apply is under way, which may be a move: then the record is not what the node is meant to have. */
+  /** Returns true during an apply. The apply may move the node, so the recorded addresses may be out of date. */
   readonly isChanging: () => boolean;
 }
 
 const POLL_MS = 15_000;
-/** A machine that starts has to be given its addresses first. */
-const BOOT_MS = 60_000;
+/** A booting machine needs time to get its addresses. */
+const BOOT_GRACE_MS = 60_000;
 
 export function addressWatcher(watch: AddressWatch): Watcher {
   const memory = remembered<readonly string[]>(watch, []);
   let before: readonly string[] = [];
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     if (watch.isChanging()) return;
-    // One that the node has moved away from is not back.
-    const told = memory.value.filter((address) => Object.values(watch.recorded()).includes(address));
-    const gone = await goneNow(watch);
-    // Twice, for a lease that is renewed may be without its address for a moment.
-    const sure = gone.filter((address) => before.includes(address));
+    // An address that the node has moved away from must not be reported as back.
+    const reported = memory.value.filter((address) => Object.values(watch.recorded()).includes(address));
+    const gone = await findMissingAddresses(watch);
+    // An address must be missing twice, because it may disappear briefly while a DHCP lease is renewed.
+    const confirmed = gone.filter((address) => before.includes(address));
     before = gone;
-    if (watch.host.clock.monotonicMs() < BOOT_MS) return;
-    const next = [...told.filter((each) => gone.includes(each)), ...sure.filter((each) => !told.includes(each))];
-    tellNews(watch, told, next);
+    if (watch.host.clock.monotonicMs() < BOOT_GRACE_MS) return;
+    const next = [
+      ...reported.filter((each) => gone.includes(each)),
+      ...confirmed.filter((each) => !reported.includes(each)),
+    ];
+    reportChanges(watch, reported, next);
     memory.value = next;
   }
-  return watcher(watch, { look, memory, pollMs: POLL_MS, failure: "addresses could not be watched" });
+  return watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "addresses could not be watched" });
 }
 
-async function goneNow({ host, recorded }: AddressWatch): Promise<readonly string[]> {
+async function findMissingAddresses({ host, recorded }: AddressWatch): Promise<readonly string[]> {
   const wanted = new Set(Object.values(recorded()).filter((address): address is string => address !== undefined));
   const gone: string[] = [];
   for (const address of wanted) if ((await isHeldHere(host, address)) === false) gone.push(address);
   return gone;
 }
 
-function tellNews(watch: AddressWatch, before: readonly string[], now: readonly string[]): void {
+function reportChanges(watch: AddressWatch, before: readonly string[], now: readonly string[]): void {
   for (const address of now.filter((each) => !before.includes(each))) {
     const message = `address ${address} is on no interface; this node was bootstrapped with it, and k0s is not started without`;
     tell(watch, { kind: "address-gone", severity: "error", message });

@@ -1,4 +1,4 @@
-/** The table of the daemon's watches: what each one is given, the file it remembers in, and where it runs. */
+/** Wires up all of the daemon's watches: their dependencies, their memory files, and where each one runs. */
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
 import type { Paths } from "../../lib/core/paths.ts";
@@ -32,26 +32,28 @@ import { turnWatcher } from "../upgrade/auto/grant-watch.ts";
 import { vipWatcher } from "./vip-watch.ts";
 import { tell } from "../node/watch-loop.ts";
 
-type Daemon = HandoverWatch &
+type DaemonDependencies = HandoverWatch &
   DiskAdding &
   DiskReplacing & { readonly paths: Paths; readonly config: Pick<ConfigWatch, "read" | "watchPaths" | "keptConfig"> };
 
-/** Beside what files and operations tell: units, arrays, mounts and links have no file that changes with them. */
+/** A periodic check is needed because units, arrays, mounts and links change without any file or operation changing. */
 const CONFIG_POLL_MS = 300_000;
 
-export function daemonWatches(daemon: Daemon) {
+export function daemonWatches(daemon: DaemonDependencies) {
   const { host, state, paths, say, mirrored } = daemon;
   const ports = (file: string) => ({ host, state, say, memoryPath: `${paths.runDir}/${file}` });
   const readKnown = documentReader(state);
   const document = () => readKnown()?.document;
-  /** Undefined until the node is in service: before that its cluster has nothing to tell of it. */
-  const serving = () => (state.meta.get("in-service-at-ms") === undefined ? undefined : document());
+  /** Returns undefined until the node is in service, because there is no cluster to watch before that. */
+  const inServiceDocument = () => (state.meta.get("in-service-at-ms") === undefined ? undefined : document());
   const node = () => kubeletOf(state, document()?.role);
-  const isController = () => (serving()?.role ?? "worker") !== "worker";
+  const isController = () => (inServiceDocument()?.role ?? "worker") !== "worker";
   const stacks = () =>
-    (serving()?.manifests ?? []).map(({ name }) => name).filter((name) => name !== state.handover.done()?.stack);
+    (inServiceDocument()?.manifests ?? [])
+      .map(({ name }) => name)
+      .filter((name) => name !== state.handover.done()?.stack);
   const mayHavePeers = (): boolean => {
-    const known = serving();
+    const known = inServiceDocument();
     return known !== undefined && mayBeSeveral(known);
   };
 
@@ -64,9 +66,9 @@ export function daemonWatches(daemon: Daemon) {
   });
   const arrays = arrayDuty({ ...daemon, ...ports("arrays.json") });
   const balancerReach = balancerReachWatcher({ ...ports("balancer-reach.json"), node });
-  const onOwnBoard = {
+  const ownMachineWatches = {
     overlays: overlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
-    vip: vipWatcher({ ...ports("vip.json"), document: serving }),
+    vip: vipWatcher({ ...ports("vip.json"), document: inServiceDocument }),
     addresses: addressWatcher({
       ...ports("addresses.json"),
       recorded: () => state.baseline.get()?.addresses ?? {},
@@ -81,9 +83,9 @@ export function daemonWatches(daemon: Daemon) {
     halfMembers: halfMembers({ ...ports("half-members.json"), isAsked: mayHavePeers }),
     etcd: etcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
     former: formerWatcher({ ...ports("former.json"), paths }),
-    peers: peersWatcher({ host, paths, say, document: serving }),
-    standDown: standDownWatcher({ host, paths, state, say, document: serving }),
-    turns: turnWatcher({ host, say, mayHaveWorkers: () => isController() && serving()?.role !== "single" }),
+    peers: peersWatcher({ host, paths, say, document: inServiceDocument }),
+    standDown: standDownWatcher({ host, paths, state, say, document: inServiceDocument }),
+    turns: turnWatcher({ host, say, mayHaveWorkers: () => isController() && inServiceDocument()?.role !== "single" }),
     balancer: balancerWatcher({ ...ports("balancer.json"), node }),
     balancerReach,
     restore: restoreWatcher({ host, state, say, node, isBalancerDown: balancerReach.isDown }),
@@ -91,26 +93,30 @@ export function daemonWatches(daemon: Daemon) {
   };
 
   return {
-    ...onOwnBoard,
+    ...ownMachineWatches,
     arrays,
-    troubles: () => Object.values(onOwnBoard).flatMap((each) => ("troubles" in each ? each.troubles() : [])),
-    /** An operation is over: something may have changed. */
-    wake: (): void => [config, onOwnBoard.addons, onOwnBoard.etcd, onOwnBoard.restore].forEach((each) => each.wake()),
-    /** Runs those that belong here, until the signal. */
+    troubles: () => Object.values(ownMachineWatches).flatMap((each) => ("troubles" in each ? each.troubles() : [])),
+    /** Wakes the watches that an operation may have affected. Call it when an operation ends. */
+    wake: (): void =>
+      [config, ownMachineWatches.addons, ownMachineWatches.etcd, ownMachineWatches.restore].forEach((each) =>
+        each.wake(),
+      ),
+    /** Runs the watches that apply to this machine until the signal aborts. */
     async watch(
       where: Readonly<Record<"hasState" | "isNode" | "isOwnBoard", boolean>>,
       signal: AbortSignal,
     ): Promise<void> {
-      if (mirrored !== undefined) keepMirror(daemon, mirrored, signal);
+      if (mirrored !== undefined) startMirrorWatch(daemon, mirrored, signal);
       if (!where.hasState) return;
-      // Elsewhere than on a node arrays and overlays are somebody else's. A clone would speak in the name of its original.
-      const onNode = where.isNode ? [arrays, ...(where.isOwnBoard ? Object.values(onOwnBoard) : [])] : [];
+      // On a machine that is not a Corium node, arrays and overlays belong to someone else. A clone must not run the
+      // cluster watches, because it would act under the original's identity.
+      const onNode = where.isNode ? [arrays, ...(where.isOwnBoard ? Object.values(ownMachineWatches) : [])] : [];
       await Promise.all([...onNode, config, pruneWatcher(daemon)].map((each) => each.watch(signal)));
     },
   };
 }
 
-function keepMirror(daemon: Daemon, installation: string, signal: AbortSignal): void {
+function startMirrorWatch(daemon: DaemonDependencies, installation: string, signal: AbortSignal): void {
   void mirrorWatcher({
     say: daemon.say,
     host: daemon.host,

@@ -1,4 +1,7 @@
-/** What the daemon does for the arrays beside answering: watches them, and goes on with a replacement or an addition that was cut off. */
+/**
+ * The daemon's service for RAID arrays. It plans and starts disk changes, watches the arrays, and resumes an
+ * interrupted disk replacement or addition.
+ */
 import type { Refused } from "../../apply/service/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -24,28 +27,28 @@ export interface ArrayDuty {
     begin(planned: PlannedAddition, requester: Requester): Begun;
   };
   readonly starts: ArrayStarts;
-  /** Until the signal. */
+  /** Resumes interrupted work and watches the arrays until the signal aborts. */
   watch(signal: AbortSignal): Promise<void>;
 }
 
-export function arrayDuty(replacing: DiskReplacing & DiskAdding & ArrayWatch): ArrayDuty {
-  const { host, say } = replacing;
+export function arrayDuty(dependencies: DiskReplacing & DiskAdding & ArrayWatch): ArrayDuty {
+  const { host, say } = dependencies;
   return {
     disks: {
-      plan: (request) => planReplace(replacing, request),
-      begin: (request, plan, requester) => beginReplace(replacing, request, plan, requester),
+      plan: (request) => planReplace(dependencies, request),
+      begin: (request, plan, requester) => beginReplace(dependencies, request, plan, requester),
     },
     additions: {
-      plan: (request) => lookAtAddition(replacing, request),
-      begin: (planned, requester) => beginAddition(replacing, planned, requester),
+      plan: (request) => lookAtAddition(dependencies, request),
+      begin: (planned, requester) => beginAddition(dependencies, planned, requester),
     },
-    starts: arrayStarts(replacing),
+    starts: arrayStarts(dependencies),
     async watch(signal) {
-      void resumeReplace(replacing, signal).catch((thrown: unknown) => say(`disk replacement: ${String(thrown)}`));
-      void resumeAddition(replacing, signal).catch((thrown: unknown) => say(`disk add: ${String(thrown)}`));
+      void resumeReplace(dependencies, signal).catch((thrown: unknown) => say(`disk replacement: ${String(thrown)}`));
+      void resumeAddition(dependencies, signal).catch((thrown: unknown) => say(`disk add: ${String(thrown)}`));
       const restored = await restoreRefusal(host);
       if (!restored.ok) say(restored.error.message);
-      await arrayWatcher(replacing).watch(signal);
+      await arrayWatcher(dependencies).watch(signal);
     },
   };
 }

@@ -16,17 +16,17 @@ const owned: OwnedStorage = {
   disks: ["A", "B"].map((serial) => ({ serial, sizeBytes: 1 })),
 };
 
-/** Slot 1 of a mirror: its disk's name, or that nobody is there. */
+/** The fake kernel's state. `member` is the disk in slot 1 of the mirror, or undefined if the slot is empty. */
 interface Kernel {
   member: string | undefined;
-  /** Serial by kernel name: the disks that are plugged in. */
+  /** The attached disks, as serial by kernel name. */
   readonly disks: Map<string, string>;
-  /** What mdadm was told to change. */
+  /** The mdadm commands that changed the array. */
   readonly told: string[];
   reAdds: boolean;
 }
 
-/** The kernel's mirror and mdadm, as far as this goes. */
+/** Fakes as much of the kernel's mirror and of mdadm as these tests need. */
 function machine(): { host: FakeHost; kernel: Kernel; show: () => void } {
   const kernel: Kernel = {
     member: "vdc",
@@ -74,7 +74,7 @@ function machine(): { host: FakeHost; kernel: Kernel; show: () => void } {
   return { host, kernel, show };
 }
 
-function watched() {
+function createWatchedNode() {
   const { host, kernel, show } = machine();
   const state = memoryState();
   const watch = {
@@ -99,8 +99,8 @@ function watched() {
 }
 
 describe("arrays at run time", () => {
-  test("a disk is pulled, comes back under another name, and is a member again", async () => {
-    const { kernel, see } = watched();
+  test("re-adds a pulled disk that returns under another name", async () => {
+    const { kernel, see } = createWatchedNode();
     expect(await see()).toEqual([]);
     expect(await see(() => kernel.disks.delete("vdc"))).toEqual(["array-member-lost", "array-degraded"]);
     expect(kernel.told).toEqual(["/dev/md127 --fail detached --remove detached"]);
@@ -111,8 +111,8 @@ describe("arrays at run time", () => {
     expect(await see()).toEqual([]);
   });
 
-  test("too old to be taken back as it is: it comes as a new one, and is never blank in between", async () => {
-    const { kernel, see } = watched();
+  test("adds a disk as new when it is too stale to re-add, without wiping it first", async () => {
+    const { kernel, see } = createWatchedNode();
     kernel.reAdds = false;
     await see();
     await see(() => kernel.disks.delete("vdc"));
@@ -120,8 +120,8 @@ describe("arrays at run time", () => {
     expect(kernel.told.slice(2)).toEqual(["/dev/md127 --add /dev/vdd"]);
   });
 
-  test("a disk that is not recorded is not even opened, whatever it carries: a clone of a member", async () => {
-    const { host, kernel, see } = watched();
+  test("never opens an unrecorded disk, even a clone of a member", async () => {
+    const { host, kernel, see } = createWatchedNode();
     await see();
     await see(() => kernel.disks.delete("vdc"));
     await see(() => kernel.disks.set("vdd", "clone"));
@@ -129,8 +129,8 @@ describe("arrays at run time", () => {
     expect(host.calls.filter((call) => call.includes("/dev/vdd"))).toEqual([]);
   });
 
-  test("the old disk of a replacement is neither missed nor taken back", async () => {
-    const { kernel, state, see } = watched();
+  test("neither reports nor re-adds the old disk of a replacement", async () => {
+    const { kernel, state, see } = createWatchedNode();
     await see();
     const [, old] = owned.disks;
     if (old === undefined) throw new Error("no disk");
@@ -150,8 +150,8 @@ describe("arrays at run time", () => {
     expect(kernel.told).toEqual(["/dev/md127 --re-add /dev/vdc"]);
   });
 
-  test("while the boot still waits for members, nothing is called missing", async () => {
-    const { host, kernel, see } = watched();
+  test("reports nothing as missing while the boot still waits for members", async () => {
+    const { host, kernel, see } = createWatchedNode();
     const unit = host.unitTable.get("corium-arrays.service");
     if (unit === undefined) throw new Error("no unit");
     unit.activeState = "activating";
@@ -162,23 +162,23 @@ describe("arrays at run time", () => {
     expect(kernel.told).toEqual([]);
   });
 
-  test("a daemon that is started again says nothing twice", async () => {
-    const { host, kernel, state, watch, see } = watched();
+  test("does not repeat events after a daemon restart", async () => {
+    const { host, kernel, state, watch, see } = createWatchedNode();
     await see(() => kernel.disks.delete("vdc"));
     await see();
-    const said = state.events.last().length;
+    const eventCount = state.events.last().length;
     const ending = new AbortController();
     state.owned.put(owned);
     const running = arrayWatcher(watch).watch(ending.signal);
     await Bun.sleep(20);
     ending.abort();
     await running;
-    expect(state.events.last()).toHaveLength(said);
+    expect(state.events.last()).toHaveLength(eventCount);
     expect(host.text("/run/corium/arrays.json")).toContain('"degraded"');
   });
 });
 
-test("a glance sees disks and states, not how fast a rebuild is", async () => {
+test("the change check notices disks and states, but not the speed of a rebuild", async () => {
   const host = fakeHost();
   const at = async (percent: string, speed: string): Promise<string> => {
     host.put(

@@ -1,6 +1,6 @@
 /**
- * Watches the arrays of this node as long as the daemon runs. Two files of the kernel are read every few seconds; only
- * when they differ is anything else looked at, and now and then without a reason (docs/adr/0303-array-watch.md).
+ * Watches this node's RAID arrays. Every few seconds the watch reads two kernel files, and it inspects the arrays fully
+ * only if they changed, or periodically as a safety net (docs/adr/0303-array-watch.md).
  */
 import type { DiskIdentity, OwnedStorage } from "../../lib/core/disk.ts";
 import { sameDisk } from "../../lib/core/disk.ts";
@@ -21,27 +21,30 @@ export interface ArrayWatch extends WatchPorts<"owned" | "meta" | "operations" |
 }
 
 const POLL_MS = 3_000;
-const SAFETY_MS = 60_000;
+const FULL_INSPECTION_INTERVAL_MS = 60_000;
 
 export function arrayWatcher(watch: ArrayWatch): Watcher {
   const { host } = watch;
   const memory = remembered<Memory | undefined>(watch, undefined);
   let seen: string | undefined;
-  let lookedAtMs = 0;
-  async function lookIfChanged(): Promise<void> {
+  let inspectedAtMs = 0;
+  async function inspectIfChanged(): Promise<void> {
     const arrays = storageInUse(watch.state).filter(({ kind }) => kind === "raid");
     if (arrays.length === 0) return;
     const now = await glance(host);
-    if (now === seen && host.clock.monotonicMs() - lookedAtMs < SAFETY_MS) return;
-    lookedAtMs = host.clock.monotonicMs();
+    if (now === seen && host.clock.monotonicMs() - inspectedAtMs < FULL_INSPECTION_INTERVAL_MS) return;
+    inspectedAtMs = host.clock.monotonicMs();
     await tendArrays(watch, arrays, memory);
-    // What is not there yet is asked for again at the next look.
+    // If it was too early to decide anything, the next poll inspects again.
     if (memory.value !== undefined) seen = now;
   }
-  return watcher(watch, { look: lookIfChanged, memory, pollMs: POLL_MS, failure: "arrays could not be watched" });
+  return watcher(watch, { look: inspectIfChanged, memory, pollMs: POLL_MS, failure: "arrays could not be watched" });
 }
 
-/** One close look with all that follows from it. The memory stays empty while it is too early to say anything. */
+/**
+ * Inspects the arrays once, emits the resulting events and runs the repairs. The memory stays empty while the boot is
+ * still assembling arrays.
+ */
 export async function tendArrays(
   watch: ArrayWatch,
   arrays: readonly OwnedStorage[],
@@ -50,12 +53,12 @@ export async function tendArrays(
   const { host, state } = watch;
   const isFirst = memory.value === undefined;
   const leaving = state.replacements.open()?.old;
-  const wanted = arrays.map(wantedArray).map((array) => (leaving === undefined ? array : without(array, leaving)));
+  const wanted = arrays.map(wantedArray).map((array) => (leaving === undefined ? array : withoutDisk(array, leaving)));
   const identities = await watch.identities();
   const found = await look(host, wanted, identities);
   if (isFirst && found.arrays.some(({ path }) => path === undefined) && !(await isStarted(host))) return;
-  const shown = isBusy(state) ? { ...found, returned: [] } : found;
-  const decided = decide(memory.value, shown, leaving?.serial === undefined ? [] : [leaving.serial]);
+  const actionable = isProvisioning(state) ? { ...found, returned: [] } : found;
+  const decided = decide(memory.value, actionable, leaving?.serial === undefined ? [] : [leaving.serial]);
   tell(watch, ...decided.events);
   for (const array of isFirst ? found.arrays : []) {
     const recorded = arrays.find(({ uuid }) => uuid === array.uuid);
@@ -65,31 +68,31 @@ export async function tendArrays(
     tell(watch, { kind: "array-awaits-start", severity: "error", message });
   }
   memory.value = decided.memory;
-  // Before the actions, which may take long.
+  // Save before the actions, which may take a long time.
   await memory.save();
-  for (const action of decided.actions) await act(watch, action);
+  for (const action of decided.actions) await runAction(watch, action);
 }
 
-async function act(watch: ArrayWatch, action: ArrayAction): Promise<void> {
-  const done = await carryOut(watch.host, action);
-  if (done.ok) return;
-  watch.say(formatError(done.error));
+async function runAction(watch: ArrayWatch, action: ArrayAction): Promise<void> {
+  const result = await carryOut(watch.host, action);
+  if (result.ok) return;
+  watch.say(formatError(result.error));
   if (action.kind !== "re-add") return;
   tell(watch, {
     kind: "array-member-refused",
     severity: "warning",
-    message: `array ${action.name}: ${action.device} came back but could not be added: ${done.error.details?.at(-1) ?? done.error.message}`,
+    message: `array ${action.name}: ${action.device} came back but could not be added: ${result.error.details?.at(-1) ?? result.error.message}`,
   });
 }
 
-/** A disk that is being replaced is neither missed nor taken back. */
-const without = (array: WantedArray, leaving: DiskIdentity): WantedArray => ({
+/** A disk that is being replaced must be neither reported as missing nor re-added. */
+const withoutDisk = (array: WantedArray, leaving: DiskIdentity): WantedArray => ({
   ...array,
   disks: (array.disks ?? []).filter((disk) => !sameDisk(disk, leaving)),
 });
 
-/** Bootstrap makes and starts arrays itself. */
-const isBusy = (state: ArrayWatch["state"]): boolean => {
+/** Installation and bootstrap create and start arrays themselves. */
+const isProvisioning = (state: ArrayWatch["state"]): boolean => {
   const kind = state.operations.running()?.kind;
   return kind === "bootstrap" || kind === "install";
 };

@@ -67,7 +67,7 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
   expect([watch.troubles(), events(), restarts()]).toEqual([[], ["error", "info"], 0]);
 });
 
-test("restarts k0s once the cluster publishes a new controller that answers, and only once", async () => {
+test("restarts k0s once, when the cluster publishes a new controller that responds", async () => {
   const { host, cluster, after, restarts } = worker();
   cluster.answering = [ENDPOINT, RESTORED];
   await after(5);
@@ -81,7 +81,7 @@ test("restarts k0s once the cluster publishes a new controller that answers, and
   expect(host.calls.filter((call) => call.includes("kill"))).toEqual([]);
 });
 
-test("does not restart k0s when the balancer has a living controller and is broken itself", async () => {
+test("does not restart k0s when the balancer is broken but already knows a live controller", async () => {
   const { cluster, after, restarts } = worker();
   cluster.answering = [ENDPOINT, "10.77.0.22:6443"];
   for (const seconds of [5, 120]) await after(seconds);

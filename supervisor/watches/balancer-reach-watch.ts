@@ -1,7 +1,7 @@
 /**
- * Reports a node-local load balancer that reaches no controller. The balancer learns new addresses only through itself, so it
- * is stranded when all controllers it knows are gone, as after a restore onto a new machine. At its start k0s also asks at the
- * cluster's endpoint, so this watch restarts k0s once the endpoint names a controller that is new and answers.
+ * Reports a node-local load balancer that reaches no controller. The balancer learns new addresses only through itself,
+ * so it is stranded when all controllers it knows are gone, as after a restore onto a new machine. On startup k0s also
+ * queries the cluster's endpoint, so the watch restarts k0s once the endpoint lists a new controller that responds.
  */
 import { probeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
@@ -11,7 +11,7 @@ import type { Trouble } from "../node/trouble.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface BalancerReachWatch extends WatchPorts<"baseline" | "operations"> {
-  /** Absent while it has no kubelet in service. */
+  /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnit } | undefined;
 }
 
@@ -42,9 +42,9 @@ export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWa
     const published = await readPublishedControllers(host, state.baseline.get()?.k0sVersion ?? "");
     const restartedFor = published.join(", ");
     if (restartedFor === memory.value.restartedFor || published.some((each) => targets.includes(each))) return;
-    // Restored data lists the former controllers until the new leader rewrites it.
-    const answers = await Promise.all(published.map((each) => isAnswering(host, each)));
-    if (!answers.includes(true) || state.operations.running() !== undefined) return;
+    // Restored data lists the stale controllers until the new leader rewrites it.
+    const reachable = await Promise.all(published.map((each) => isAnswering(host, each)));
+    if (!reachable.includes(true) || state.operations.running() !== undefined) return;
     memory.value = { ...memory.value, restartedFor };
     await memory.save();
     const message = `restarting ${unit}: the node-local load balancer has only ${targets.join(", ")}, and the controllers are now at ${restartedFor}`;
@@ -53,7 +53,7 @@ export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWa
     if (!restarted.ok) watch.say(`failed to restart ${unit}: ${restarted.error.message}`);
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const unit = watch.node()?.unit;
     const probed = unit === undefined ? undefined : await probeBalancer(host);
     if (unit === undefined || probed === undefined || probed.ok) {
@@ -83,7 +83,7 @@ export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWa
   }
 
   const loop = watcher(watch, {
-    look,
+    look: poll,
     memory,
     pollMs: () => (failingSinceMs === undefined ? POLL_MS : FAILING_POLL_MS),
     isSlow: true,

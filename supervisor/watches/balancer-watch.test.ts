@@ -11,10 +11,10 @@ users: [{user: {client-certificate: /k.pem, client-key: /k.pem}}]
 `;
 const PEM =
   "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\nx\n-----END PRIVATE KEY-----\n";
-const OWN = "/run/k0s/nllb/kubeconfig.yaml";
+const BALANCER_KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";
 
-/** A node whose k0s was started when its cluster had no balancers. */
-function node() {
+/** Creates a node whose k0s started before the cluster enabled node-local load balancers. */
+function createNode() {
   const host = fakeHost({ files: { "/var/lib/k0s/kubelet.conf": KUBELET, "/k.pem": PEM } });
   const cluster = { isBalanced: false, asked: [] as string[] };
   host.setHttp(async ({ url }) => {
@@ -26,8 +26,8 @@ function node() {
   return { host, cluster };
 }
 
-async function watched(
-  { host }: ReturnType<typeof node>,
+async function runWatch(
+  { host }: ReturnType<typeof createNode>,
   plan: Timeline,
   unit: "k0sworker" | "k0scontroller" = "k0sworker",
 ) {
@@ -47,47 +47,47 @@ async function watched(
   return { troubles: watcher.troubles(), events: state.events.last().map(({ message }) => message) };
 }
 
-test("controllers that were upgraded gave each node a load balancer, and a k0s that ran already had none: nobody was told", async () => {
-  const of = node();
-  const before = await watched(of, [[300, () => undefined]]);
+test("reports once that a running k0s lacks the load balancer that the cluster has since enabled", async () => {
+  const machine = createNode();
+  const before = await runWatch(machine, [[300, () => undefined]]);
   expect(before).toEqual({ troubles: [], events: [] });
-  expect(of.cluster.asked[0]).toBe(
+  expect(machine.cluster.asked[0]).toBe(
     "https://192.0.2.9:6443/api/v1/namespaces/kube-system/configmaps/worker-config-default-1.36",
   );
-  of.cluster.isBalanced = true;
-  const after = await watched(of, [[300, () => undefined]]);
+  machine.cluster.isBalanced = true;
+  const after = await runWatch(machine, [[300, () => undefined]]);
   expect(after.events).toHaveLength(1);
   expect(after.events[0]).toContain("`cctl restart NODE k0sworker`");
   expect(after.troubles).toEqual([{ name: "load balancer", message: after.events[0] ?? "" }]);
-  // A daemon that is started again does not tell it twice, and k0s that is started again has one.
-  const restarted = await watched(of, [[90, () => of.host.put(OWN, "")], [300, () => undefined]]); // prettier-ignore
+  // A restarted daemon does not report it again, and a restarted k0s has a balancer.
+  const restarted = await runWatch(machine, [[90, () => machine.host.put(BALANCER_KUBECONFIG, "")], [300, () => undefined]]); // prettier-ignore
   expect(restarted).toEqual({ troubles: [], events: [] });
 });
 
-test("controllers are restarted one after another; one that is only just starting is not told", async () => {
-  const of = node();
-  of.cluster.isBalanced = true;
-  expect((await watched(of, [[300, () => undefined]], "k0scontroller")).events.join()).toContain(
+test("advises restarting controllers one at a time, and ignores a node that is just starting", async () => {
+  const machine = createNode();
+  machine.cluster.isBalanced = true;
+  expect((await runWatch(machine, [[300, () => undefined]], "k0scontroller")).events.join()).toContain(
     "one controller after another",
   );
-  const starting = node();
+  const starting = createNode();
   starting.cluster.isBalanced = true;
-  const told = await watched(starting, [[30, () => starting.host.put(OWN, "")], [300, () => undefined]]); // prettier-ignore
-  expect(told).toEqual({ troubles: [], events: [] });
+  const result = await runWatch(starting, [[30, () => starting.host.put(BALANCER_KUBECONFIG, "")], [300, () => undefined]]); // prettier-ignore
+  expect(result).toEqual({ troubles: [], events: [] });
 });
 
-test("no answer, another answer, no kubelet: nothing is said", async () => {
+test("reports nothing for a failed request, an unexpected response or a node without a kubelet", async () => {
   for (const [status, body] of [
     [404, "{}"],
     [200, "<html>"],
     [200, '{"data":{"nodeLocalLoadBalancing":"{"}}'],
   ] as const) {
-    const of = node();
-    of.host.setHttp(async ({ url }) => ok({ url, status, body: new TextEncoder().encode(body) }));
-    expect(await watched(of, [[300, () => undefined]])).toEqual({ troubles: [], events: [] });
+    const machine = createNode();
+    machine.host.setHttp(async ({ url }) => ok({ url, status, body: new TextEncoder().encode(body) }));
+    expect(await runWatch(machine, [[300, () => undefined]])).toEqual({ troubles: [], events: [] });
   }
-  const without = node();
+  const without = createNode();
   without.host.drop("/var/lib/k0s/kubelet.conf");
-  expect(await watched(without, [[300, () => undefined]])).toEqual({ troubles: [], events: [] });
+  expect(await runWatch(without, [[300, () => undefined]])).toEqual({ troubles: [], events: [] });
   expect(without.cluster.asked).toEqual([]);
 });

@@ -1,6 +1,7 @@
 /**
- * A cluster whose controllers were given a load balancer on each node while it ran: k0s on this node has none until it is
- * started again. Looked for once a minute and told, never done: docs/adr/0408-node-local-balancer.md.
+ * Watches for a missing node-local load balancer. If the cluster enables these balancers while k0s is running, this
+ * node has none until k0s restarts. The watch checks once a minute and reports this, but never restarts k0s:
+ * docs/adr/0408-node-local-balancer.md.
  */
 import { lacksBalancer } from "../../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
@@ -8,7 +9,7 @@ import type { Trouble } from "../node/trouble.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface BalancerWatch extends WatchPorts<"baseline"> {
-  /** Absent while it has no kubelet in service. */
+  /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnit } | undefined;
 }
 
@@ -18,36 +19,38 @@ export interface BalancerWatcher extends Watcher {
 
 const POLL_MS = 60_000;
 
-function describe(unit: K0sUnit): string {
-  const how = unit === "k0scontroller" ? ", one controller after another" : "";
-  return `k0s was started before its cluster had a load balancer on each node, and this one has none: logs, webhooks and Services may fail here; restart it with \`cctl restart NODE ${unit}\`${how}`;
+function describeMissingBalancer(unit: K0sUnit): string {
+  const ordering = unit === "k0scontroller" ? ", one controller after another" : "";
+  return `k0s was started before its cluster had a load balancer on each node, and this one has none: logs, webhooks and Services may fail here; restart it with \`cctl restart NODE ${unit}\`${ordering}`;
 }
 
 export function balancerWatcher(watch: BalancerWatch): BalancerWatcher {
   const { host, state, node } = watch;
-  /** The unit that is to be restarted, once two looks agree. */
+  /** Holds the unit that needs a restart, once two consecutive polls agree. */
   const memory = remembered<{ readonly unit?: K0sUnit }>(watch, {});
-  let before: boolean | undefined;
+  let wasMissing: boolean | undefined;
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const baseline = state.baseline.get();
     const unit = node()?.unit;
-    const now =
+    const isMissing =
       baseline === undefined || unit === undefined ? undefined : await lacksBalancer(host, baseline.k0sVersion);
-    if (now === undefined || unit === undefined) return;
-    const isSure = now === before;
-    before = now;
-    // k0s that is starting has none for a moment.
-    if ((now && !isSure) || now === (memory.value.unit !== undefined)) return;
-    memory.value = now ? { unit } : {};
-    if (now) {
-      tell(watch, { kind: "balancer", severity: "warning", message: describe(unit) });
+    if (isMissing === undefined || unit === undefined) return;
+    const isConfirmed = isMissing === wasMissing;
+    wasMissing = isMissing;
+    // A starting k0s briefly has no balancer.
+    if ((isMissing && !isConfirmed) || isMissing === (memory.value.unit !== undefined)) return;
+    memory.value = isMissing ? { unit } : {};
+    if (isMissing) {
+      tell(watch, { kind: "balancer", severity: "warning", message: describeMissingBalancer(unit) });
     }
   }
 
   return {
     troubles: () =>
-      memory.value.unit === undefined ? [] : [{ name: "load balancer", message: describe(memory.value.unit) }],
-    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "the load balancer could not be watched" }),
+      memory.value.unit === undefined
+        ? []
+        : [{ name: "load balancer", message: describeMissingBalancer(memory.value.unit) }],
+    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "the load balancer could not be watched" }),
   };
 }

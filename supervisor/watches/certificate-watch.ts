@@ -1,4 +1,4 @@
-/** Says 60, 30 and 7 days before a certificate ends, and when it has, once each. */
+/** Emits one event each at 60, 30 and 7 days before a certificate expires, and one on expiry. */
 import type { NewEvent } from "../../state/model.ts";
 import { type CertificateEnd, DAY_MS, tellEnds } from "../node/certificates.ts";
 import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
@@ -7,7 +7,10 @@ export interface CertificateWatch extends Omit<WatchPorts<"meta">, "memoryPath">
   readonly read: () => Promise<readonly CertificateEnd[]>;
 }
 
-/** For each certificate: its end, and the smallest of the thresholds that was told. Another end is another certificate. */
+/**
+ * Maps each certificate's name to its expiry time and the smallest warning threshold (in days) already reported. A
+ * different expiry time means a new certificate.
+ */
 export type ToldEnds = Readonly<Record<string, readonly [notAfterMs: number, days: number]>>;
 
 export interface CertificateDecision {
@@ -16,31 +19,37 @@ export interface CertificateDecision {
 }
 
 const THRESHOLDS = [0, 7, 30, 60] as const;
-/** The kubelet's are renewed in the last third of their year: at 60 days that is no news. */
+/** Kubelet certificates are renewed in the last third of their year, so a warning at 60 days would be noise. */
 const KUBELET_THRESHOLDS = [0, 7, 30] as const;
 const POLL_MS = 60 * 60_000;
-/** k0s renews what has ended when it starts: what a machine that was off for a year has then is not worth an event. */
-const BOOT_MS = 15 * 60_000;
+/**
+ * k0s renews expired certificates when it starts, so the watch waits. Otherwise a machine that was off for a year would
+ * raise needless events.
+ */
+const BOOT_GRACE_MS = 15 * 60_000;
 
-/** Pure. Only the nearest threshold is told: a machine that was off hears of a certificate once, not three times. */
+/**
+ * Decides which certificate expiry events are due. Only the nearest threshold is reported, so a machine that was off
+ * gets one event per certificate instead of three.
+ */
 export function decideCertificates(
-  told: ToldEnds,
-  ends: readonly CertificateEnd[],
+  reported: ToldEnds,
+  expiries: readonly CertificateEnd[],
   nowMs: number,
 ): CertificateDecision {
   const next: Record<string, readonly [number, number]> = {};
   const due = new Map<number, CertificateEnd[]>();
-  for (const end of ends.filter(({ kind }) => kind !== "api")) {
-    const thresholds = end.kind === "kubelet" ? KUBELET_THRESHOLDS : THRESHOLDS;
-    const reached = thresholds.find((days) => end.notAfterMs - nowMs < days * DAY_MS || end.notAfterMs <= nowMs);
-    const before = told[end.name];
-    const isKnown = before?.[0] === end.notAfterMs;
+  for (const expiry of expiries.filter(({ kind }) => kind !== "api")) {
+    const thresholds = expiry.kind === "kubelet" ? KUBELET_THRESHOLDS : THRESHOLDS;
+    const reached = thresholds.find((days) => expiry.notAfterMs - nowMs < days * DAY_MS || expiry.notAfterMs <= nowMs);
+    const before = reported[expiry.name];
+    const isKnown = before?.[0] === expiry.notAfterMs;
     if (reached === undefined) continue;
-    next[end.name] = [end.notAfterMs, Math.min(reached, isKnown ? before[1] : reached)];
-    if (!isKnown || reached < before[1]) due.set(reached, [...(due.get(reached) ?? []), end]);
+    next[expiry.name] = [expiry.notAfterMs, Math.min(reached, isKnown ? before[1] : reached)];
+    if (!isKnown || reached < before[1]) due.set(reached, [...(due.get(reached) ?? []), expiry]);
   }
-  const events = [...due].flatMap(([days, of]) =>
-    tellEnds(of, nowMs).map((sentence) => ({
+  const events = [...due].flatMap(([days, certificates]) =>
+    tellEnds(certificates, nowMs).map((sentence) => ({
       kind: "certificate",
       severity: days <= 7 ? ("error" as const) : ("warning" as const),
       message: `certificate ${sentence}`,
@@ -51,11 +60,11 @@ export function decideCertificates(
 
 export function certificateWatcher(watch: CertificateWatch): Watcher {
   const failure = "certificates could not be watched";
-  return watcher(watch, { look: () => look(watch), pollMs: POLL_MS, bootMs: BOOT_MS, failure });
+  return watcher(watch, { look: () => poll(watch), pollMs: POLL_MS, bootMs: BOOT_GRACE_MS, failure });
 }
 
-/** What was told is kept in the database, for it holds over a boot. */
-async function look(watch: CertificateWatch): Promise<void> {
+/** The reported thresholds are stored in the database, so that they survive a reboot. */
+async function poll(watch: CertificateWatch): Promise<void> {
   const { host, state, read } = watch;
   const atMs = host.clock.nowMs();
   const before = state.meta.get("told-certificates") ?? "{}";

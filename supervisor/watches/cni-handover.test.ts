@@ -10,7 +10,7 @@ manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: 
 `;
 afterEach(removeServices);
 
-const argo = (k0s: FakeK0s): void => {
+const addSyncedApplication = (k0s: FakeK0s): void => {
   const status = { sync: { status: "Synced" }, health: { status: "Healthy" } };
   k0s.objects.set("applications.argoproj.io argocd/cni", {
     metadata: { name: "cni" },
@@ -19,20 +19,23 @@ const argo = (k0s: FakeK0s): void => {
   });
 };
 
-/** When each question was asked, in seconds from the first; `atLook` is called before it is answered. */
-async function watched(
-  one: GateService,
+/**
+ * Runs the watch and returns the time of each query for the Argo CD application, in seconds since the first. `onQuery`
+ * is called before each query returns.
+ */
+async function runWatch(
+  service: GateService,
   seconds: number,
-  atLook: (count: number) => void | Promise<void> = () => undefined,
+  onQuery: (count: number) => void | Promise<void> = () => undefined,
 ): Promise<readonly number[]> {
-  const { fake } = one;
-  const asked: number[] = [];
+  const { fake } = service;
+  const queries: number[] = [];
   const program = fake.programs.get("k0s");
   if (program === undefined) throw new Error("no k0s");
   fake.programs.set("k0s", async (request, host) => {
     if (request.argv.includes("applications.argoproj.io")) {
-      asked.push(fake.clock.monotonicMs());
-      await atLook(asked.length);
+      queries.push(fake.clock.monotonicMs());
+      await onQuery(queries.length);
     }
     return program(request, host);
   });
@@ -43,124 +46,131 @@ async function watched(
     if (fake.clock.monotonicMs() >= until) signal.abort();
   };
   const host = { ...fake, clock: { ...fake.clock, sleep } };
-  await handoverWatcher({ ...one.dependencies, host, say: (line) => expect(line).toBe("") }).watch(signal.signal);
-  return asked.map((atMs) => (atMs - (asked[0] ?? 0)) / 1000);
+  await handoverWatcher({ ...service.dependencies, host, say: (line) => expect(line).toBe("") }).watch(signal.signal);
+  return queries.map((atMs) => (atMs - (queries[0] ?? 0)) / 1000);
 }
 
-const phases = (one: GateService) =>
-  one
+const phases = (service: GateService) =>
+  service
     .state()
     .operations.list()
     .map(({ kind, phase }) => `${kind} ${phase}`);
 
-test("it looks every 30 s for as long as there is no Argo CD, and that is no error", async () => {
-  const one = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
-  expect(await watched(one, 120)).toEqual([0, 30, 60, 90]);
-  expect(one.state().handover.condition()).toMatchObject({ status: "False", reason: "WaitingForArgoCD" });
-  expect([phases(one), one.state().events.last().length]).toEqual([[], 1]);
+test("polls every 30 s while Argo CD is absent, without an error", async () => {
+  const service = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
+  expect(await runWatch(service, 120)).toEqual([0, 30, 60, 90]);
+  expect(service.state().handover.condition()).toMatchObject({ status: "False", reason: "WaitingForArgoCD" });
+  expect([phases(service), service.state().events.last().length]).toEqual([[], 1]);
 });
 
-test("Synced and Healthy: handed over by an operation that the document asked for, and then it looks no more", async () => {
+test("hands over once the application is Synced and Healthy, then stops polling", async () => {
   const k0s = fakeK0s({ slowness: 0 });
-  const one = gateService(AUTOMATIC, k0s);
-  const asked = await watched(one, 300, (count) => {
-    if (count === 3) argo(k0s);
+  const service = gateService(AUTOMATIC, k0s);
+  const queries = await runWatch(service, 300, (count) => {
+    if (count === 3) addSyncedApplication(k0s);
   });
-  expect(asked).toEqual([0, 30, 60]);
-  expect(one.state().operations.list()).toMatchObject([
+  expect(queries).toEqual([0, 30, 60]);
+  expect(service.state().operations.list()).toMatchObject([
     { kind: "handover", phase: "succeeded", requester: { kind: "document" } },
   ]);
-  expect(one.fake.text("/var/lib/k0s/manifests/cni/a.yaml")).toBeUndefined();
-  expect(one.state().handover.condition()?.reason).toBe("HandedOver");
+  expect(service.fake.text("/var/lib/k0s/manifests/cni/a.yaml")).toBeUndefined();
+  expect(service.state().handover.condition()?.reason).toBe("HandedOver");
 });
 
-test("one of several controllers hands nothing over by itself: pending, with the command", async () => {
+test("does not hand over automatically on one of several controllers", async () => {
   const k0s = fakeK0s({ slowness: 0 });
   k0s.controlPlane = { members: ["n1", "n2"], leader: "n1" };
-  argo(k0s);
-  const one = gateService(`${AUTOMATIC.replace("single", "controller")}cluster: {endpoint: api.example.com}\n`, k0s);
-  await watched(one, 90);
-  expect([phases(one), one.state().handover.condition()?.status]).toEqual([[], "True"]);
+  addSyncedApplication(k0s);
+  const service = gateService(
+    `${AUTOMATIC.replace("single", "controller")}cluster: {endpoint: api.example.com}\n`,
+    k0s,
+  );
+  await runWatch(service, 90);
+  expect([phases(service), service.state().handover.condition()?.status]).toEqual([[], "True"]);
 });
 
-test("a cluster that answers slowly is asked once at a time and for 20 s at most, and delays nobody else", async () => {
-  const one = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
-  const answered = Promise.withResolvers<void>();
+test("sends one query at a time with a 20 s timeout, and blocks no other operation", async () => {
+  const service = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
+  const responseGate = Promise.withResolvers<void>();
   let open = 0;
-  const watching = watched(one, 600, async () => {
+  const watching = runWatch(service, 600, async () => {
     open += 1;
-    await answered.promise;
+    await responseGate.promise;
     open -= 1;
   });
   const limits: (number | undefined)[] = [];
-  const program = one.fake.programs.get("k0s");
-  one.fake.programs.set("k0s", async (request, fake) => {
+  const program = service.fake.programs.get("k0s");
+  service.fake.programs.set("k0s", async (request, fake) => {
     limits.push(request.timeoutMs);
     return (await program?.(request, fake)) ?? "";
   });
-  await one.fake.clock.sleep(300_000);
+  await service.fake.clock.sleep(300_000);
   expect(open).toBe(1);
-  // Meanwhile the node takes an operation of somebody else.
-  const begun = one.state().operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
-  expect(begun.ok).toBe(true);
-  answered.resolve();
+  // Meanwhile the node can still start another operation.
+  const started = service
+    .state()
+    .operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
+  expect(started.ok).toBe(true);
+  responseGate.resolve();
   expect((await watching).length).toBeGreaterThan(1);
   expect(new Set(limits)).toEqual(new Set([20_000]));
 });
 
-test("the daemon ends at once, also while the cluster owes an answer", async () => {
-  const one = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
-  const asked = Promise.withResolvers<void>();
+test("stops immediately, even while a query is outstanding", async () => {
+  const service = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
+  const queries = Promise.withResolvers<void>();
   const never = Promise.withResolvers<string>();
-  one.fake.programs.set("k0s", () => {
-    asked.resolve();
+  service.fake.programs.set("k0s", () => {
+    queries.resolve();
     return never.promise;
   });
   const signal = new AbortController();
-  const watching = handoverWatcher({ ...one.dependencies, say: () => undefined }).watch(signal.signal);
-  await asked.promise;
+  const watching = handoverWatcher({ ...service.dependencies, say: () => undefined }).watch(signal.signal);
+  await queries.promise;
   signal.abort();
   await watching;
-  expect(one.state().operations.list()).toEqual([]);
+  expect(service.state().operations.list()).toEqual([]);
 });
 
-describe("another operation runs, or one has failed", () => {
-  test("a running one is waited for, look after look", async () => {
+describe("with another operation running or failed", () => {
+  test("waits for a running operation to finish", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    argo(k0s);
-    const one = gateService(AUTOMATIC, k0s);
-    const begun = one.state().operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
-    if (!begun.ok) throw new Error("busy");
-    await watched(one, 200, (count) => {
-      if (count === 3) one.state().operations.end(begun.value.id, { phase: "succeeded" }, 2);
+    addSyncedApplication(k0s);
+    const service = gateService(AUTOMATIC, k0s);
+    const started = service
+      .state()
+      .operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
+    if (!started.ok) throw new Error("busy");
+    await runWatch(service, 200, (count) => {
+      if (count === 3) service.state().operations.end(started.value.id, { phase: "succeeded" }, 2);
     });
-    expect(phases(one)).toEqual(["handover succeeded", "drain succeeded"]);
+    expect(phases(service)).toEqual(["handover succeeded", "drain succeeded"]);
   });
 
-  test("a hand-over that failed stops k0s once, not at each look", async () => {
+  test("does not retry a failed handover, so k0s is stopped only once", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    argo(k0s);
-    const one = gateService(AUTOMATIC, k0s);
-    const unit = one.fake.unitTable.get("k0scontroller.service");
+    addSyncedApplication(k0s);
+    const service = gateService(AUTOMATIC, k0s);
+    const unit = service.fake.unitTable.get("k0scontroller.service");
     if (unit === undefined) throw new Error("no unit");
     unit.onStop = () => Object.assign(unit, { activeState: "deactivating", mainPid: 9 });
-    expect(await watched(one, 300)).toEqual([0]);
-    expect(phases(one)).toEqual(["handover failed"]);
-    expect(one.state().handover.condition()?.message).toContain("`cctl handover` tries again");
+    expect(await runWatch(service, 300)).toEqual([0]);
+    expect(phases(service)).toEqual(["handover failed"]);
+    expect(service.state().handover.condition()?.message).toContain("`cctl handover` tries again");
   });
 });
 
-test("a hand-over by an earlier release is recorded in the cluster, until that has succeeded once", async () => {
+test("records a handover by an earlier release in the cluster, retrying until it succeeds", async () => {
   const k0s = fakeK0s({ slowness: 0 });
-  const one = gateService(AUTOMATIC.replace("role: single", "role: controller"), k0s);
-  one.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
+  const service = gateService(AUTOMATIC.replace("role: single", "role: controller"), k0s);
+  service.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
   const created: unknown[] = [];
-  one.fake.programs.set("k0s", (request, fake) => {
+  service.fake.programs.set("k0s", (request, fake) => {
     if (!request.argv.includes("create")) return k0s.program(request, fake);
     created.push(JSON.parse(request.stdinText));
     return created.length === 1 ? { exitCode: 1, stderr: "connection refused" } : "";
   });
-  await watched(one, 200);
+  await runWatch(service, 200);
   const record = { kind: "ConfigMap", metadata: { name: "corium-handover" }, data: { stack: "cni" } };
   expect(created).toMatchObject([record, record]);
 });

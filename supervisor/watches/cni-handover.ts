@@ -1,6 +1,6 @@
 /**
- * `network.handover.mode: automatic`, as long as the daemon runs: a task of its own, so that a cluster that is slow to
- * answer delays nothing else. It looks, hands over where this is the only controller, and never tries a failed one again.
+ * Implements `network.handover.mode: automatic`. The watch runs as its own task, so that a slow cluster delays nothing
+ * else. It hands over only if this is the sole controller, and never retries a failed handover.
  */
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import { beginHandover } from "../../apply/handover/hand-over.ts";
@@ -20,28 +20,35 @@ export interface HandoverWatch extends HandoverDependencies {
   readonly say: (line: string) => void;
 }
 
-/** A hand-over that is under way when the daemon stops is looked at by the next start. */
+/**
+ * Creates the watch that hands the CNI over to GitOps. A handover that is interrupted by a daemon stop is picked up at
+ * the next start.
+ */
 export function handoverWatcher(watch: HandoverWatch): Watcher {
   const failure = "the hand-over of the CNI could not be looked at";
   let isPublished = false;
-  /** A hand-over by an earlier release, or one that lost power at its end, is not recorded in the cluster yet. */
+  /**
+   * Records a finished handover in the cluster. An earlier release, or a power loss at the end, may have left it
+   * unrecorded.
+   */
   async function publish(): Promise<void> {
     const stack = watch.state.handover.done()?.stack;
     const node = stack === undefined || isPublished ? undefined : nodeOf(watch);
     if (stack === undefined || node === undefined) return;
     isPublished = !mayBeSeveral(node.document) || (await publishHandover(watch.host, stack)).ok;
   }
-  return watcher(watch, { look: () => look(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
+  return watcher(watch, { look: () => poll(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
 }
 
-async function look(watch: HandoverWatch): Promise<void> {
+async function poll(watch: HandoverWatch): Promise<void> {
   if (watch.state.handover.done() !== undefined || isGivenUp(watch)) return;
   const condition = await lookAtHandover(watch);
   if (condition?.reason !== "Synced") return;
   const planned = await planHandover(watch, condition);
   if (planned.kind !== "planned") return;
-  // One at a time and the leader last: that takes somebody who can see them all.
+  // Several controllers must hand over one at a time with the leader last, which needs a coordinator that sees them
+  // all.
   if ((planned.plan.controlPlane?.members.length ?? 1) > 1) return;
-  const begun = beginHandover(watch, planned.plan, { kind: "document" });
-  if (begun.kind === "begun") await begun.ended;
+  const started = beginHandover(watch, planned.plan, { kind: "document" });
+  if (started.kind === "begun") await started.ended;
 }

@@ -8,7 +8,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { configWatcher } from "./config-watch.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const paths = nodePaths();
@@ -23,8 +23,8 @@ ha:
 const file = (path: string): ConfigReason => ({ code: "file-changed", message: `${path} was changed`, path });
 const edited: ConfigReason = { code: "document-edited", message: "edited", path: paths.config, class: "reboot-free" };
 
-/** A watcher without any polling: what it says, it says because a file or an operation told it. */
-function rig() {
+/** Creates a watcher with polling turned off, so that only a file change or an operation can trigger it. */
+function createFixture() {
   const state = memoryState();
   recordBaseline(state, TEXT, { rendered: { "/etc/k0s/k0s.yaml": "x" } });
   const host = fakeHost();
@@ -69,11 +69,11 @@ function rig() {
     begin,
     looks: () => looks,
     watched: () => watched,
-    /** On the disk, and its watch tells it. */
+    /** Simulates a change on disk and notifies the file watch. */
     change: async (now: readonly ConfigReason[]) => {
       reasons = now;
       touch();
-      await quiet();
+      await settle();
     },
     say: (now: readonly ConfigReason[]) => {
       reasons = now;
@@ -82,46 +82,46 @@ function rig() {
   };
 }
 
-/** Everything that does not wait for the outside has happened: sleeps of the fake clock are one turn each. */
-async function quiet(): Promise<void> {
+/** Lets all pending work finish. Each sleep on the fake clock takes one event loop turn. */
+async function settle(): Promise<void> {
   for (let turn = 0; turn < 50; turn += 1) await new Promise((go) => setImmediate(go));
 }
 
-test("a document that was edited by hand was as before after a boot: it is kept, but not what an apply is about to undo", async () => {
-  const one = rig();
+test("persists a manually edited document for the next boot, but not one that an apply is still writing", async () => {
+  const fixture = createFixture();
   const kept = `${paths.keptEtc}/corium/config.yaml`;
-  one.host.put(paths.config, TEXT);
-  const { stop } = one.begin();
-  await quiet();
-  expect(one.host.text(kept)).toBe(TEXT);
-  one.host.put(paths.config, `${TEXT}# by hand`);
-  await one.change([edited]);
-  expect([one.host.text(kept), one.host.text(paths.config)]).toEqual([`${TEXT}# by hand`, `${TEXT}# by hand`]);
-  one.host.drop(paths.config);
-  await one.change([edited]);
-  expect(one.host.text(kept)).toBe(`${TEXT}# by hand`);
+  fixture.host.put(paths.config, TEXT);
+  const { stop } = fixture.begin();
+  await settle();
+  expect(fixture.host.text(kept)).toBe(TEXT);
+  fixture.host.put(paths.config, `${TEXT}# by hand`);
+  await fixture.change([edited]);
+  expect([fixture.host.text(kept), fixture.host.text(paths.config)]).toEqual([`${TEXT}# by hand`, `${TEXT}# by hand`]);
+  fixture.host.drop(paths.config);
+  await fixture.change([edited]);
+  expect(fixture.host.text(kept)).toBe(`${TEXT}# by hand`);
   const requester = { kind: "local" } as const;
-  const begun = one.state.operations.begin({ kind: "apply", requester, version: "1", atMs: 0 });
-  one.host.put(paths.config, "half of an apply");
-  await one.change([edited]);
-  expect([begun.ok, one.host.text(kept)]).toEqual([true, `${TEXT}# by hand`]);
+  const started = fixture.state.operations.begin({ kind: "apply", requester, version: "1", atMs: 0 });
+  fixture.host.put(paths.config, "half of an apply");
+  await fixture.change([edited]);
+  expect([started.ok, fixture.host.text(kept)]).toEqual([true, `${TEXT}# by hand`]);
   await stop();
 });
 
-test("a touched file is told within 15 s with polling off, once, and its end too", async () => {
-  const one = rig();
-  const { stop } = one.begin();
-  await quiet();
-  expect(one.told()).toEqual([]);
-  const before = one.host.clock.monotonicMs();
-  await one.change([file("/etc/hosts")]);
-  expect(one.host.clock.monotonicMs() - before).toBeLessThanOrEqual(15_000);
-  expect(one.told()).toEqual(["config-drifted: /etc/hosts was changed"]);
-  await one.change([file("/etc/hosts")]);
-  await one.change([file("/etc/hosts"), edited]);
-  await one.change([edited]);
-  await one.change([]);
-  expect(one.told()).toEqual([
+test("reports a changed file once within 15 s without polling, and reports the return to in-sync", async () => {
+  const fixture = createFixture();
+  const { stop } = fixture.begin();
+  await settle();
+  expect(fixture.told()).toEqual([]);
+  const before = fixture.host.clock.monotonicMs();
+  await fixture.change([file("/etc/hosts")]);
+  expect(fixture.host.clock.monotonicMs() - before).toBeLessThanOrEqual(15_000);
+  expect(fixture.told()).toEqual(["config-drifted: /etc/hosts was changed"]);
+  await fixture.change([file("/etc/hosts")]);
+  await fixture.change([file("/etc/hosts"), edited]);
+  await fixture.change([edited]);
+  await fixture.change([]);
+  expect(fixture.told()).toEqual([
     "config-drifted: /etc/hosts was changed",
     "config-pending: edited",
     "config-in-sync: the node is what was applied again",
@@ -129,98 +129,103 @@ test("a touched file is told within 15 s with polling off, once, and its end too
   await stop();
 });
 
-test("source 1, what was rendered and secrets in files are watched, and what an apply brings", async () => {
-  const one = rig();
-  const { watcher, stop } = one.begin();
-  await quiet();
-  expect(one.watched()).toEqual([paths.config, "/etc/corium/vrrp", "/etc/k0s/k0s.yaml", paths.marker].toSorted());
-  recordBaseline(one.state, TEXT, { rendered: { "/etc/k0s/k0s.yaml": "y", "/etc/systemd/system/a.timer": "z" } });
+test("watches the config file, rendered files and secret files, including those added by an apply", async () => {
+  const fixture = createFixture();
+  const { watcher, stop } = fixture.begin();
+  await settle();
+  expect(fixture.watched()).toEqual([paths.config, "/etc/corium/vrrp", "/etc/k0s/k0s.yaml", paths.marker].toSorted());
+  recordBaseline(fixture.state, TEXT, { rendered: { "/etc/k0s/k0s.yaml": "y", "/etc/systemd/system/a.timer": "z" } });
   watcher.wake();
-  await quiet();
-  expect(one.watched()).toContain("/etc/systemd/system/a.timer");
+  await settle();
+  expect(fixture.watched()).toContain("/etc/systemd/system/a.timer");
   await stop();
 });
 
-test("without a touch nothing is looked at, and nothing is ever written but what it remembers", async () => {
-  const one = rig();
-  const { stop } = one.begin();
-  await quiet();
-  const looks = one.looks();
-  one.say([file("/etc/hosts")]);
-  await quiet();
-  expect(one.looks()).toBe(looks);
-  await one.change([file("/etc/hosts")]);
+test("checks nothing until a file changes, and writes only its memory file", async () => {
+  const fixture = createFixture();
+  const { stop } = fixture.begin();
+  await settle();
+  const looks = fixture.looks();
+  fixture.say([file("/etc/hosts")]);
+  await settle();
+  expect(fixture.looks()).toBe(looks);
+  await fixture.change([file("/etc/hosts")]);
   const isExpected = (call: string): boolean => call.startsWith("files.readText") || call.includes("config-state.json");
-  expect(one.host.calls.filter((call) => !isExpected(call))).toEqual([]);
+  expect(fixture.host.calls.filter((call) => !isExpected(call))).toEqual([]);
   await stop();
 });
 
-test("what is gone at the second look was a moment's", async () => {
-  const one = rig();
-  const { stop } = one.begin();
-  await quiet();
-  const { clock } = one.host;
+test("ignores a difference that is gone at the second check", async () => {
+  const fixture = createFixture();
+  const { stop } = fixture.begin();
+  await settle();
+  const { clock } = fixture.host;
   const sleep = clock.sleep.bind(clock);
   Object.assign(clock, {
     sleep: async (ms: number, signal?: AbortSignal) => {
-      if (ms === 2_000) one.say([]);
+      if (ms === 2_000) fixture.say([]);
       await sleep(ms, signal);
     },
   });
-  await one.change([{ code: "unit-changed", message: "k0scontroller.service is inactive", path: "k0scontroller" }]);
-  expect(one.told()).toEqual([]);
+  await fixture.change([{ code: "unit-changed", message: "k0scontroller.service is inactive", path: "k0scontroller" }]);
+  expect(fixture.told()).toEqual([]);
   await stop();
 });
 
-test("an apply that writes is no drift, and what it leaves is told at its end", async () => {
-  const one = rig();
-  const { watcher, stop } = one.begin();
-  await quiet();
-  const begun = one.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-  if (!begun.ok) throw new Error("busy");
-  await one.change([file("/etc/hosts")]);
-  expect(one.told()).toEqual([]);
-  one.state.operations.end(begun.value.id, { phase: "failed", failureReason: "x" }, 2);
+test("ignores changes while an apply writes, and reports what remains afterwards", async () => {
+  const fixture = createFixture();
+  const { watcher, stop } = fixture.begin();
+  await settle();
+  const started = fixture.state.operations.begin({
+    kind: "apply",
+    requester: { kind: "local" },
+    version: "1",
+    atMs: 1,
+  });
+  if (!started.ok) throw new Error("busy");
+  await fixture.change([file("/etc/hosts")]);
+  expect(fixture.told()).toEqual([]);
+  fixture.state.operations.end(started.value.id, { phase: "failed", failureReason: "x" }, 2);
   watcher.wake();
-  await quiet();
-  expect(one.told()).toEqual(["config-drifted: /etc/hosts was changed"]);
+  await settle();
+  expect(fixture.told()).toEqual(["config-drifted: /etc/hosts was changed"]);
   await stop();
 });
 
-test("a restarted daemon does not say it again, a restarted machine does, and not before it is up", async () => {
-  const one = rig();
-  const first = one.begin();
-  await one.change([file("/etc/hosts")]);
+test("reports again after a reboot and its grace period, but not after a daemon restart", async () => {
+  const fixture = createFixture();
+  const first = fixture.begin();
+  await fixture.change([file("/etc/hosts")]);
   await first.stop();
-  const second = one.begin();
-  await quiet();
+  const second = fixture.begin();
+  await settle();
   await second.stop();
-  expect(one.told()).toHaveLength(1);
-  one.host.boot();
-  const third = one.begin();
-  await quiet();
-  expect(one.told()).toHaveLength(2);
-  expect(one.host.clock.monotonicMs()).toBeGreaterThanOrEqual(60_000);
+  expect(fixture.told()).toHaveLength(1);
+  fixture.host.boot();
+  const third = fixture.begin();
+  await settle();
+  expect(fixture.told()).toHaveLength(2);
+  expect(fixture.host.clock.monotonicMs()).toBeGreaterThanOrEqual(60_000);
   await third.stop();
 });
 
-test("whoever stops the program does not wait for a look, and is told nothing after that", async () => {
-  const one = rig();
+test("stops without waiting for a running check, and emits no event afterwards", async () => {
+  const fixture = createFixture();
   const slow = Promise.withResolvers<void>();
-  const { stop } = one.begin(() => slow.promise);
-  await one.change([file("/etc/hosts")]);
+  const { stop } = fixture.begin(() => slow.promise);
+  await fixture.change([file("/etc/hosts")]);
   await stop();
   slow.resolve();
-  await quiet();
-  expect(one.told()).toEqual([]);
+  await settle();
+  expect(fixture.told()).toEqual([]);
 });
 
-test("many at once are not a flood", async () => {
-  const one = rig();
-  const { stop } = one.begin();
-  await quiet();
-  await one.change(Array.from({ length: 40 }, (_, at) => file(`/etc/${at}`)));
-  expect(one.told()).toHaveLength(6);
-  expect(one.told().at(-1)).toContain("and 35 more");
+test("limits the events for many simultaneous differences", async () => {
+  const fixture = createFixture();
+  const { stop } = fixture.begin();
+  await settle();
+  await fixture.change(Array.from({ length: 40 }, (_, at) => file(`/etc/${at}`)));
+  expect(fixture.told()).toHaveLength(6);
+  expect(fixture.told().at(-1)).toContain("and 35 more");
   await stop();
 });

@@ -1,6 +1,6 @@
 /**
- * Says when the node is no longer what was applied, and when it is again: soon after a file of it was touched, and at
- * the end of operations. Looks and tells, and never acts.
+ * Reports when the node stops or resumes matching the applied document. The watch checks soon after a relevant file
+ * changes and at the end of each operation, and never corrects anything.
  */
 import type { ConfigReason } from "../../api/wire.ts";
 import { watchedSecrets } from "../../apply/pending.ts";
@@ -15,83 +15,92 @@ export interface ConfigWatch extends WatchPorts<"baseline" | "operations"> {
   readonly paths: Pick<Paths, "config" | "marker">;
   readonly watchPaths: WatchPaths;
   readonly read: () => Promise<ConfigStatus>;
-  /** The one that the node runs. */
+  /** Returns the document that the node runs. */
   readonly document: () => Document | undefined;
-  /** The copy of source 1 that the next boot has it from. Absent where `/etc` is no volatile one. */
+  /** The persistent copy from which the next boot restores the config file. Undefined if `/etc` is not volatile. */
   readonly keptConfig?: string;
-  /** For what no file tells: units, arrays, mounts, links. Absent: never. */
+  /**
+   * The poll interval for things that change without a file event: units, arrays, mounts and links. Undefined disables
+   * polling.
+   */
   readonly pollMs?: number;
 }
 
-/** Whoever writes one file often writes the next one too. */
+/** One file change is often followed by another, so the watch waits this long. */
 const SETTLE_MS = 1_000;
-/** Seen twice: a unit that is restarted may be down for a moment. */
-const SURE_MS = 2_000;
-/** A machine that starts has to get its addresses, mounts and links first. */
-const BOOT_MS = 60_000;
-const TOLD_AT_ONCE = 5;
-const DOCUMENT_BYTES = 2 * 1024 * 1024;
+/** A difference must be seen twice, this far apart, because a restarting unit is briefly down. */
+const RECHECK_DELAY_MS = 2_000;
+/** A booting machine needs time to get its addresses, mounts and links. */
+const BOOT_GRACE_MS = 60_000;
+const MAX_EVENTS_PER_CHECK = 5;
+const MAX_DOCUMENT_BYTES = 2 * 1024 * 1024;
 
 export function configWatcher(watch: ConfigWatch): Watcher {
   const memory = remembered<readonly string[]>(watch, []);
-  /** The files whose change wakes it; absent once it is stopped. */
-  let followed: { readonly key: string; readonly files: ReturnType<WatchPaths> } | undefined;
+  /** The watch on the files whose changes trigger a check. It is undefined after the watcher has stopped. */
+  let fileWatch: { readonly key: string; readonly files: ReturnType<WatchPaths> } | undefined;
 
-  function follow(): void {
+  function updateFileWatch(): void {
     const inputs = inputPaths(watch);
     const key = inputs.join("\n");
-    if (key === followed?.key) return;
-    followed?.files.close();
-    followed = { key, files: watch.watchPaths(inputs, loop.wake) };
+    if (key === fileWatch?.key) return;
+    fileWatch?.files.close();
+    fileWatch = { key, files: watch.watchPaths(inputs, loop.wake) };
   }
 
-  async function look(): Promise<void> {
-    await keepEdit(watch);
+  async function poll(): Promise<void> {
+    await persistManualEdit(watch);
     await memory.load();
-    const told = memory.value;
-    const reasons = await sure(watch, told);
-    if (reasons === undefined || followed === undefined) return;
+    const reported = memory.value;
+    const reasons = await readConfirmedReasons(watch, reported);
+    if (reasons === undefined || fileWatch === undefined) return;
     const keys = reasons.map(keyOf).toSorted();
-    if (keys.join("\n") === told.toSorted().join("\n")) return;
-    const isNew = (reason: ConfigReason): boolean => !told.includes(keyOf(reason));
-    tellNews(watch, reasons.length === 0 ? "in-sync" : reasons.filter(isNew));
+    if (keys.join("\n") === reported.toSorted().join("\n")) return;
+    const isNew = (reason: ConfigReason): boolean => !reported.includes(keyOf(reason));
+    reportChanges(watch, reasons.length === 0 ? "in-sync" : reasons.filter(isNew));
     memory.value = keys;
     const saved = await memory.save();
     if (!saved.ok) watch.say(saved.error.message);
   }
 
   const loop: Watcher = watcher(watch, {
-    // What an apply has brought is followed from then on.
-    look: () => look().finally(() => followed && follow()),
+    // Refresh the watched files, because an apply may have added some.
+    look: () => poll().finally(() => fileWatch && updateFileWatch()),
     pollMs: watch.pollMs,
     settleMs: SETTLE_MS,
-    bootMs: BOOT_MS,
+    bootMs: BOOT_GRACE_MS,
     isSlow: true,
     failure: "the configuration could not be watched",
   });
   return {
     ...loop,
     async watch(signal) {
-      follow();
+      updateFileWatch();
       await loop.watch(signal);
-      followed?.files.close();
-      followed = undefined;
+      fileWatch?.files.close();
+      fileWatch = undefined;
     },
   };
 }
 
-/** What a person writes into source 1 is there after a boot too: /etc is volatile but for what this program keeps. */
-async function keepEdit({ host, paths, state, keptConfig, say }: ConfigWatch): Promise<void> {
+/**
+ * Persists a manual edit of the config file so that it survives a reboot. /etc is volatile except for what Corium
+ * saves.
+ */
+async function persistManualEdit({ host, paths, state, keptConfig, say }: ConfigWatch): Promise<void> {
   if (keptConfig === undefined || isWriting(state)) return;
-  const limit = { maxBytes: DOCUMENT_BYTES };
+  const limit = { maxBytes: MAX_DOCUMENT_BYTES };
   const [edited, kept] = [await host.files.readText(paths.config, limit), await host.files.readText(keptConfig, limit)];
-  // One that was deleted comes back with the next boot, as it was.
+  // A deleted config file is restored unchanged at the next boot.
   if (!edited.ok || (kept.ok && kept.value === edited.value)) return;
   const written = await host.files.write(keptConfig, edited.value, { mode: 0o600 });
   if (!written.ok) say(`${paths.config} was edited and could not be kept: ${written.error.message}`);
 }
 
-/** Source 1, what was rendered, and the secrets that are in files; before there is a baseline, what brings it. */
+/**
+ * Returns the files to watch: the config file, the rendered files, the secret files, and the marker that appears with
+ * the first baseline.
+ */
 function inputPaths({ state, paths, document }: ConfigWatch): readonly string[] {
   const known = document();
   const secrets = known === undefined ? [] : watchedSecrets(secretFields(known)).map(({ file }) => file);
@@ -104,32 +113,35 @@ const keyOf = ({ code, path = "" }: ConfigReason): string => `${code} ${path}`;
 const isWriting = ({ operations }: ConfigWatch["state"]): boolean =>
   WRITING.includes(operations.running()?.kind ?? "drain");
 
-/** What was told and is still so, and what is new and there at a second look; undefined while an operation writes. */
-async function sure(
+/**
+ * Returns the differences that were already reported and persist, plus new ones seen in two consecutive checks. Returns
+ * undefined while an operation is writing files.
+ */
+async function readConfirmedReasons(
   { host, state, read }: ConfigWatch,
-  told: readonly string[],
+  reported: readonly string[],
 ): Promise<readonly ConfigReason[] | undefined> {
   if (isWriting(state)) return undefined;
   const first = (await read()).reasons;
-  if (first.every((reason) => told.includes(keyOf(reason)))) return first;
-  await host.clock.sleep(SURE_MS);
+  if (first.every((reason) => reported.includes(keyOf(reason)))) return first;
+  await host.clock.sleep(RECHECK_DELAY_MS);
   const second = (await read()).reasons;
   if (isWriting(state)) return undefined;
-  const before = new Set([...told, ...first.map(keyOf)]);
+  const before = new Set([...reported, ...first.map(keyOf)]);
   return second.filter((reason) => before.has(keyOf(reason)));
 }
 
-function tellNews(watch: ConfigWatch, what: "in-sync" | readonly ConfigReason[]): void {
-  if (what === "in-sync") {
+function reportChanges(watch: ConfigWatch, changes: "in-sync" | readonly ConfigReason[]): void {
+  if (changes === "in-sync") {
     const message = "the node is what was applied again";
     tell(watch, { kind: "config-in-sync", severity: "info", message });
     return;
   }
-  for (const { class: effect, message } of what.slice(0, TOLD_AT_ONCE)) {
+  for (const { class: effect, message } of changes.slice(0, MAX_EVENTS_PER_CHECK)) {
     const kind = effect === undefined ? "config-drifted" : "config-pending";
     tell(watch, { kind, severity: "warning", message });
   }
-  const more = what.length - TOLD_AT_ONCE;
+  const more = changes.length - MAX_EVENTS_PER_CHECK;
   if (more <= 0) return;
   const message = `and ${more} more differences; \`cctl diff\` shows all of them`;
   tell(watch, { kind: "config-drifted", severity: "warning", message });

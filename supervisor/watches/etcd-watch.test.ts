@@ -17,7 +17,7 @@ const certificateFor = async (address: string): Promise<string> =>
   (await issue(authority, { commonName: address, organization: "etcd-peer", sans: [address] })).cert;
 const certificate = await certificateFor("192.0.2.1");
 
-/** The controller n1 of three. Its `k0s.yaml` names no peer address. */
+/** Creates controller n1 of three. Its `k0s.yaml` has no peer address. */
 function controller() {
   const cluster = { members: [1, 2, 3].map((number) => member(number)) as object[], down: [] as number[] };
   const host = machine({
@@ -72,7 +72,7 @@ test("a lost member and the quorum margin show in status, events and metrics unt
   ]);
 });
 
-test("a controller without a quorum is unhealthy, and does not start out by calling silent members up", async () => {
+test("a controller without a quorum is unhealthy, and never starts by reporting unresponsive members as up", async () => {
   const { cluster, runFor, status, events } = controller();
   cluster.down = [2, 3];
   await runFor(10);
@@ -125,7 +125,7 @@ test("a lone member that is still listed at its old address is up", async () => 
   expect((await status()).etcd?.members).toEqual([{ name: "n9", address: "192.0.2.9", up: true }]);
 });
 
-test("the own IPv6 address is spelled as in the member list", async () => {
+test("this node's IPv6 address has the same notation as in the member list", async () => {
   const { host } = controller();
   host.put(`${PKI}/peer.crt`, await certificateFor("fd99::12"));
   expect(await readOwnPeerAddress(host)).toBe("fd99::12");

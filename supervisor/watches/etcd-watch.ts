@@ -1,6 +1,6 @@
 /**
- * Watches the members of etcd from a controller. The result is only reported: upgrades, applies and replacements make their own
- * checks, and must go on while a controller restarts.
+ * Watches the etcd members from a controller. The result is only reported: upgrades, applies and replacements make
+ * their own checks, and must continue while a controller restarts.
  */
 import type { EtcdAnswer } from "../../api/etcd.ts";
 import { type PeerProbe, probePeers, readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
@@ -20,25 +20,25 @@ export interface EtcdWatcher extends Watcher {
 }
 
 interface Memory {
-  /** As last reported. */
+  /** The etcd status that was last reported. */
   readonly etcd?: EtcdAnswer;
   /** Why this node's own member does not respond, once that is reported. */
   readonly ownFailure?: string;
 }
 
 const POLL_MS = 30_000;
-/** The interval while a member does not respond. */
+/** The poll interval while a member does not respond. */
 const RECHECK_MS = 10_000;
-/** A restart of k0s takes less. */
+/** A member counts as down after this long, which is more than a k0s restart takes. */
 const LOST_AFTER_MS = 30_000;
-/** The own member is also down from the boot until k0s has started it. */
+/** This node's own member gets longer, because it is also down from boot until k0s has started it. */
 const OWN_LOST_AFTER_MS = 120_000;
 
 export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
   const { host, state } = watch;
   const { clock } = host;
   const memory = remembered<Memory>(watch, {});
-  /** By peer address: the monotonic time of the first request in a row that failed. */
+  /** Maps each unresponsive peer address to the monotonic time of its first consecutive failure. */
   let silentSinceMs = new Map<string, number>();
   let ownSilentSinceMs: number | undefined;
 
@@ -63,8 +63,8 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
       tell(watch, { kind: "etcd", severity, message: `etcd member ${describeLostMember(member, now)}` });
     }
     for (const { name, address } of wereDown.filter((was) => !areDown.some((one) => one.address === was.address))) {
-      const what = now.members.some((one) => one.address === address) ? "is up again" : "was removed";
-      tell(watch, { kind: "etcd", severity: "info", message: `etcd member ${name} ${what}; ${describeQuorum(now)}` });
+      const change = now.members.some((one) => one.address === address) ? "is up again" : "was removed";
+      tell(watch, { kind: "etcd", severity: "info", message: `etcd member ${name} ${change}; ${describeQuorum(now)}` });
     }
   }
 
@@ -80,7 +80,7 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
     tell(watch, { kind: "etcd", severity: "error", message: ownFailure });
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const address = watch.hasEtcd() ? await readOwnPeerAddress(host) : undefined;
     if (address === undefined) {
       memory.value = {};
@@ -122,7 +122,7 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
   return {
     health,
     troubles,
-    ...watcher(watch, { look, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
+    ...watcher(watch, { look: poll, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
   };
 }
 

@@ -6,7 +6,7 @@ import { servePeerPort } from "../../test/support/fake-peer-port.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
 import { halfMembers } from "./half-members.ts";
 
-/** Two controllers that work, and as many half ones as a test says. */
+/** Creates an etcd cluster of two working controllers, to which a test can add unfinished members. */
 function cluster() {
   const members = new Map([
     ["n1", "https://192.0.2.1:2380"],
@@ -29,7 +29,7 @@ function cluster() {
   return { host, members, left };
 }
 
-async function watched({ host }: ReturnType<typeof cluster>, plan: Timeline, isAsked = true) {
+async function runWatch({ host }: ReturnType<typeof cluster>, plan: Timeline, isAsked = true) {
   const state = memoryState();
   const ending = new AbortController();
   const say = (line: string): void => {
@@ -42,80 +42,80 @@ async function watched({ host }: ReturnType<typeof cluster>, plan: Timeline, isA
   return { halves, state };
 }
 
-const HALF = "https://192.0.2.3:2380";
+const JOINING_PEER_URL = "https://192.0.2.3:2380";
 const MINUTE = 60;
 
-test("a join that was cut off kept every other controller out, and nobody was told: an event and the status say who", async () => {
-  const of = cluster();
-  of.members.set("", HALF);
-  const { halves, state } = await watched(of, [[10 * MINUTE, () => undefined]]);
+test("reports an interrupted join in an event and the status, and removes it on request", async () => {
+  const etcd = cluster();
+  etcd.members.set("", JOINING_PEER_URL);
+  const { halves, state } = await runWatch(etcd, [[10 * MINUTE, () => undefined]]);
   const events = state.events.last();
   expect(events.map(({ kind, severity }) => `${severity} ${kind}`)).toEqual(["error half-member"]);
   expect(events[0]?.message).toContain("192.0.2.3");
   expect(events[0]?.message).toContain("cctl free-member");
   expect(halves.troubles()).toEqual([{ name: "etcd", message: events[0]?.message ?? "" }]);
 
-  // A daemon that is started again does not tell it twice.
-  expect((await watched(of, [[10 * MINUTE, () => undefined]])).state.events.last()).toEqual([]);
+  // A restarted daemon does not report it again.
+  expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).state.events.last()).toEqual([]);
   expect(await halves.free()).toEqual({ ok: true, value: ["192.0.2.3"] });
-  expect(of.left).toEqual([` ${HALF}`]);
+  expect(etcd.left).toEqual([` ${JOINING_PEER_URL}`]);
   expect(halves.troubles()).toEqual([]);
 });
 
-test("a controller that joins as it should is neither told nor taken out", async () => {
-  const of = cluster();
-  const { halves, state } = await watched(of, [
-    [1.5 * MINUTE, () => of.members.set("", HALF)],
-    [3 * MINUTE, () => void (of.members.delete(""), of.members.set("n3", HALF))],
+test("neither reports nor removes a controller that joins normally", async () => {
+  const etcd = cluster();
+  const { halves, state } = await runWatch(etcd, [
+    [1.5 * MINUTE, () => etcd.members.set("", JOINING_PEER_URL)],
+    [3 * MINUTE, () => void (etcd.members.delete(""), etcd.members.set("n3", JOINING_PEER_URL))],
     [10 * MINUTE, () => undefined],
   ]);
   expect(state.events.last()).toEqual([]);
   expect(await halves.free()).toEqual({ ok: true, value: [] });
-  of.members.set("", "https://192.0.2.4:2380");
+  etcd.members.set("", "https://192.0.2.4:2380");
   expect(await halves.free()).toMatchObject({ ok: false, error: { code: "joining" } });
-  expect(of.left).toEqual([]);
+  expect(etcd.left).toEqual([]);
 });
 
-test("a member whose address is not known is let be: k0s would take the node itself out", async () => {
-  const of = cluster();
-  of.members.set("", "");
-  const { halves } = await watched(of, [[10 * MINUTE, () => undefined]]);
+test("ignores a member without an address, because k0s would remove this node instead", async () => {
+  const etcd = cluster();
+  etcd.members.set("", "");
+  const { halves } = await runWatch(etcd, [[10 * MINUTE, () => undefined]]);
   expect(await halves.free()).toEqual({ ok: true, value: [] });
-  expect(of.left).toEqual([]);
+  expect(etcd.left).toEqual([]);
 });
 
-test("etcd is not asked on a node that can't have other controllers", async () => {
-  const of = cluster();
-  await watched(of, [[10 * MINUTE, () => undefined]], false);
-  expect(of.host.calls.filter((name) => name.startsWith("exec"))).toEqual([]);
+test("does not query etcd on a node that cannot have other controllers", async () => {
+  const etcd = cluster();
+  await runWatch(etcd, [[10 * MINUTE, () => undefined]], false);
+  expect(etcd.host.calls.filter((name) => name.startsWith("exec"))).toEqual([]);
 });
 
-test("half a member beside one controller made it one of several, and its add-ons could not be changed any more", async () => {
-  const of = cluster();
-  of.members.delete("n2");
-  of.members.set("", HALF);
-  expect(await readControlPlane(of.host, { hostname: "n1" })).toEqual({
+test("does not count an unfinished member as a controller", async () => {
+  const etcd = cluster();
+  etcd.members.delete("n2");
+  etcd.members.set("", JOINING_PEER_URL);
+  expect(await readControlPlane(etcd.host, { hostname: "n1" })).toEqual({
     ok: true,
     value: { members: ["n1"], self: "n1" },
   });
 });
 
 test("k0s is started only while etcd's peer port lists a member without a name", async () => {
-  const of = cluster();
-  servePeerPort(of.host, () => of.members);
-  const runs = (): number => of.host.calls.filter((call) => call.includes("member-list")).length;
-  await watched(of, [[10 * MINUTE, () => undefined]]);
+  const etcd = cluster();
+  servePeerPort(etcd.host, () => etcd.members);
+  const runs = (): number => etcd.host.calls.filter((call) => call.includes("member-list")).length;
+  await runWatch(etcd, [[10 * MINUTE, () => undefined]]);
   expect(runs()).toBe(0);
-  of.members.set("", HALF);
-  expect((await watched(of, [[10 * MINUTE, () => undefined]])).halves.troubles()).toHaveLength(1);
-  of.members.delete("");
-  expect((await watched(of, [[10 * MINUTE, () => undefined]])).halves.troubles()).toEqual([]);
+  etcd.members.set("", JOINING_PEER_URL);
+  expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.troubles()).toHaveLength(1);
+  etcd.members.delete("");
+  expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.troubles()).toEqual([]);
 });
 
 test("a normal join that one poll happened to see does not fail the check before the next poll", async () => {
   const { host, members } = cluster();
   const halves = halfMembers({ host, state: memoryState(), isAsked: () => true, memoryPath: "/run/h", say: () => {} });
-  members.set("", HALF);
+  members.set("", JOINING_PEER_URL);
   await halves.round();
   members.delete("");
   await host.clock.sleep(90_000);

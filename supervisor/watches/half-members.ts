@@ -1,6 +1,7 @@
 /**
- * A join that is cut off in its first half second leaves a member of etcd that can't go on, and while it is there neither its
- * machine nor any other becomes a controller. Looked for every two minutes on a controller; taken out only when somebody asks.
+ * Watches for unfinished etcd joins. A join that is interrupted in its first half second leaves a member that blocks
+ * its own machine and every other from becoming a controller. A controller checks for such members every two minutes,
+ * and removes them only on request.
  */
 import { freeUnfinished, readUnfinished } from "../../k0s/cluster/ask.ts";
 import { readLocalMembers } from "../../k0s/cluster/etcd-peers.ts";
@@ -10,32 +11,35 @@ import type { Trouble } from "../node/trouble.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface HalfMemberWatch extends WatchPorts {
-  /** A controller in service that keeps its cluster in etcd. */
+  /** Returns true if this is a controller in service whose cluster uses etcd. */
   readonly isAsked: () => boolean;
 }
 
-/** By peer address: since when it has been seen, on the clock of this boot, and whether it was told. */
+/** Maps each peer address to the monotonic time when it was first seen, and whether it was reported. */
 type Memory = Readonly<Record<string, { readonly sinceMs: number; readonly isTold?: true }>>;
 
 export interface HalfMembers extends Watcher {
   readonly troubles: () => readonly Trouble[];
-  /** Their addresses. Nothing that works is taken out, nor what may still be joining. */
+  /**
+   * Removes the unfinished members and returns their addresses. Never removes a working member or one that may still be
+   * joining.
+   */
   free(): Promise<Result<readonly string[], AppError>>;
 }
 
 const POLL_MS = 120_000;
-/** A join takes seconds to get a name, on a slow disk more. */
-const JOINING_MS = 60_000;
+/** A joining member gets its name within seconds, or longer on a slow disk. */
+const JOIN_GRACE_MS = 60_000;
 
-const describe = (address: string): string =>
+const describeUnfinishedJoin = (address: string): string =>
   `the controller ${address} has begun to join etcd and is not through, and until then no other can join; if its join was cut off, \`cctl free-member NODE\` lets go of it`;
 
 export function halfMembers(watch: HalfMemberWatch): HalfMembers {
   const { host, isAsked } = watch;
   const memory = remembered<Memory>(watch, {});
-  const isLate = ({ sinceMs }: Memory[string]): boolean => host.clock.monotonicMs() - sinceMs >= JOINING_MS;
+  const isOverdue = ({ sinceMs }: Memory[string]): boolean => host.clock.monotonicMs() - sinceMs >= JOIN_GRACE_MS;
 
-  async function ask(): Promise<Result<readonly string[], AppError>> {
+  async function refreshUnfinished(): Promise<Result<readonly string[], AppError>> {
     const found = await readUnfinished(host);
     if (!found.ok) return found;
     const sinceMs = host.clock.monotonicMs();
@@ -43,18 +47,18 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
     return found;
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     if (!isAsked()) return;
     // Starting k0s is expensive, so it is only asked to confirm what the local list shows.
     if ((await readLocalMembers(host))?.every(({ name }) => name !== "") === true) {
       memory.value = {};
       return;
     }
-    // Without a quorum etcd says nothing, and other watches say that.
-    if (!(await ask()).ok) return;
+    // etcd does not respond without a quorum, which other watches report.
+    if (!(await refreshUnfinished()).ok) return;
     for (const [address, known] of Object.entries(memory.value)) {
-      if (known.isTold === true || !isLate(known)) continue;
-      tell(watch, { kind: "half-member", severity: "error", message: describe(address) });
+      if (known.isTold === true || !isOverdue(known)) continue;
+      tell(watch, { kind: "half-member", severity: "error", message: describeUnfinishedJoin(address) });
       memory.value = { ...memory.value, [address]: { ...known, isTold: true } };
     }
   }
@@ -62,14 +66,14 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
   return {
     troubles: () =>
       Object.entries(memory.value).flatMap(([address, known]) =>
-        known.isTold === true ? [{ name: "etcd", message: describe(address) }] : [],
+        known.isTold === true ? [{ name: "etcd", message: describeUnfinishedJoin(address) }] : [],
       ),
     async free() {
-      const found = await ask();
+      const found = await refreshUnfinished();
       if (!found.ok) return found;
-      const young = found.value.find((address) => !isLate(memory.value[address] ?? { sinceMs: Infinity }));
-      if (young !== undefined) {
-        return fail("joining", `the controller ${young} may be joining right now, and is let be`, {
+      const stillJoining = found.value.find((address) => !isOverdue(memory.value[address] ?? { sinceMs: Infinity }));
+      if (stillJoining !== undefined) {
+        return fail("joining", `the controller ${stillJoining} may be joining right now, and is let be`, {
           hint: "ask again in a minute",
         });
       }
@@ -81,6 +85,6 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
       }
       return found;
     },
-    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "etcd's members could not be watched" }),
+    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "etcd's members could not be watched" }),
   };
 }

@@ -1,4 +1,7 @@
-/** Orders the image bundles of an earlier release where k0s's disk was not mounted yet when the daemon started. */
+/**
+ * Repairs the order of an earlier release's image bundles, in case k0s's disk was not yet mounted when the daemon
+ * started.
+ */
 import { formatError } from "../../lib/core/app-error.ts";
 import { repairOrder } from "../../provision/images/order.ts";
 import { type Watcher, type WatchPorts, watcher } from "../node/watch-loop.ts";
@@ -6,9 +9,9 @@ import { type Watcher, type WatchPorts, watcher } from "../node/watch-loop.ts";
 const POLL_MS = 300_000;
 
 export function imageOrderWatcher(ports: Pick<WatchPorts, "host" | "say">): Watcher {
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const repaired = await repairOrder(ports.host);
     if (!repaired.ok) ports.say(formatError(repaired.error));
   }
-  return watcher(ports, { look, pollMs: POLL_MS, bootMs: 60_000, failure: "failed to order the image bundles" });
+  return watcher(ports, { look: poll, pollMs: POLL_MS, bootMs: 60_000, failure: "failed to order the image bundles" });
 }

@@ -6,7 +6,7 @@ import { fakeStacks } from "../../test/support/fake-stacks.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
 import { manifestWatcher } from "./manifest-watch.ts";
 
-const FOLDER = "/var/lib/k0s/manifests/site";
+const STACK_DIRECTORY = "/var/lib/k0s/manifests/site";
 const WIDGET = "widgets.example.org/v1 Widget";
 const POOL = "{apiVersion: widgets.example.org/v1, kind: Widget, metadata: {name: w, namespace: shop}}\n";
 const MAP = "{apiVersion: v1, kind: ConfigMap, metadata: {name: c, namespace: shop}}\n";
@@ -18,11 +18,11 @@ function controller(text: string) {
     programs: { k0s: stacks.k0s, journalctl: stacks.journalctl },
     units: { "k0scontroller.service": running },
   });
-  if (text !== "") host.put(`${FOLDER}/a.yaml`, text);
+  if (text !== "") host.put(`${STACK_DIRECTORY}/a.yaml`, text);
   return { stacks, host };
 }
 
-async function watched(
+async function runWatch(
   { host }: ReturnType<typeof controller>,
   plan: Timeline,
   state = memoryState(),
@@ -47,75 +47,75 @@ async function watched(
 
 const MINUTE = 60;
 
-test("an object of a kind that came later was never made: k0s is made to try again once the kind is there", async () => {
-  const one = controller(POOL);
-  one.stacks.unknownKinds.add(WIDGET);
-  const { watcher, told } = await watched(one, [[20 * MINUTE, () => undefined]]);
+test("makes k0s retry a manifest once its missing kind exists", async () => {
+  const node = controller(POOL);
+  node.stacks.unknownKinds.add(WIDGET);
+  const { watcher, told } = await runWatch(node, [[20 * MINUTE, () => undefined]]);
   expect(told).toEqual([expect.stringContaining("error: k0s refuses of the manifests site: Widget/shop/w")]);
   expect(watcher.troubles()).toEqual([{ name: "manifests site", message: told[0]?.replace("error: ", "") ?? "" }]);
-  // Not once more as long as nothing has changed.
-  expect(one.stacks.tries()).toBe(10);
+  // There is no further attempt while nothing changes.
+  expect(node.stacks.tries()).toBe(10);
 
-  one.stacks.unknownKinds.clear();
-  // By a daemon that was started again.
-  const later = await watched(one, [[3 * MINUTE, () => undefined]]);
-  expect([...one.stacks.there.keys()]).toEqual(["Widget/shop/w"]);
+  node.stacks.unknownKinds.clear();
+  // The second run simulates a restarted daemon.
+  const later = await runWatch(node, [[3 * MINUTE, () => undefined]]);
+  expect([...node.stacks.there.keys()]).toEqual(["Widget/shop/w"]);
   expect(later.told).toEqual([expect.stringContaining("info: k0s has applied the manifests site")]);
   expect(later.watcher.troubles()).toEqual([]);
-  expect(one.host.text(`${FOLDER}/a.yaml`)).toBe(POOL);
+  expect(node.host.text(`${STACK_DIRECTORY}/a.yaml`)).toBe(POOL);
 });
 
-test("a webhook that was not there yet: tried again later and later, and told once", async () => {
-  const one = controller(MAP);
-  one.stacks.refused.set("ConfigMap/shop/c", "failed calling webhook: no endpoints available");
-  const { told } = await watched(one, [[60 * MINUTE, () => undefined]]);
+test("retries a manifest rejected by a webhook with backoff, and reports it once", async () => {
+  const node = controller(MAP);
+  node.stacks.refused.set("ConfigMap/shop/c", "failed calling webhook: no endpoints available");
+  const { told } = await runWatch(node, [[60 * MINUTE, () => undefined]]);
   expect(told).toHaveLength(1);
-  const tries = one.stacks.tries() / 10;
+  const tries = node.stacks.tries() / 10;
   expect(tries).toBeGreaterThan(3);
   expect(tries).toBeLessThan(8);
-  one.stacks.refused.clear();
-  const later = await watched(one, [[40 * MINUTE, () => undefined]]);
+  node.stacks.refused.clear();
+  const later = await runWatch(node, [[40 * MINUTE, () => undefined]]);
   expect(later.told).toEqual([expect.stringContaining("info: ")]);
 });
 
-test("a refusal of the only stack kept the node degraded after that stack was handed over", async () => {
-  const one = controller(POOL);
-  one.stacks.unknownKinds.add(WIDGET);
-  expect((await watched(one, [[5 * MINUTE, () => undefined]])).watcher.troubles()).toHaveLength(1);
-  const later = await watched(one, [[5 * MINUTE, () => undefined]], memoryState(), []);
+test("clears the problem of a stack that has been handed over", async () => {
+  const node = controller(POOL);
+  node.stacks.unknownKinds.add(WIDGET);
+  expect((await runWatch(node, [[5 * MINUTE, () => undefined]])).watcher.troubles()).toHaveLength(1);
+  const later = await runWatch(node, [[5 * MINUTE, () => undefined]], memoryState(), []);
   expect(later.watcher.troubles()).toEqual([]);
 });
 
-test("what k0s takes at its third try is nobody's trouble", async () => {
-  const one = controller(MAP);
-  one.stacks.refused.set("ConfigMap/shop/c", 'namespaces "shop" not found');
-  const { watcher, told } = await watched(one, [
-    [MINUTE / 2, () => one.stacks.refused.clear()],
+test("does not report a manifest that k0s applies on one of its own retries", async () => {
+  const node = controller(MAP);
+  node.stacks.refused.set("ConfigMap/shop/c", 'namespaces "shop" not found');
+  const { watcher, told } = await runWatch(node, [
+    [MINUTE / 2, () => node.stacks.refused.clear()],
     [10 * MINUTE, () => undefined],
   ]);
   expect([told, watcher.troubles()]).toEqual([[], []]);
 });
 
-test("a stack that was taken back leaves its folder until its objects are gone, or k0s would keep them for ever", async () => {
-  const one = controller("");
+test("keeps the directory of a rolled-back stack until its objects are gone, so that k0s deletes them", async () => {
+  const node = controller("");
   const [object] = objectsIn(MAP);
   if (object === undefined) throw new Error("no object");
-  const there = one.stacks.there as Map<string, typeof object>;
-  there.set("ConfigMap/shop/c", object);
-  await one.host.files.mkdir(FOLDER, { mode: 0o755 });
+  const clusterObjects = node.stacks.there as Map<string, typeof object>;
+  clusterObjects.set("ConfigMap/shop/c", object);
+  await node.host.files.mkdir(STACK_DIRECTORY, { mode: 0o755 });
   const { whole: _whole, ...id } = object;
   const record = {
     operation: "op1",
     atMs: 0,
     state: "undone",
     files: [],
-    newStacks: [{ folder: FOLDER, objects: [id] }],
+    newStacks: [{ folder: STACK_DIRECTORY, objects: [id] }],
   };
-  one.host.put("/var/lib/corium/undo/op1/record.json", JSON.stringify(record));
+  node.host.put("/var/lib/corium/undo/op1/record.json", JSON.stringify(record));
 
-  await watched(one, [[10 * MINUTE, () => undefined]], memoryState(), []);
-  expect(await one.host.files.stat(FOLDER)).toMatchObject({ value: { kind: "directory" } });
-  there.clear();
-  await watched(one, [[5 * MINUTE, () => undefined]], memoryState(), []);
-  expect(await one.host.files.stat(FOLDER)).toEqual({ ok: true, value: null });
+  await runWatch(node, [[10 * MINUTE, () => undefined]], memoryState(), []);
+  expect(await node.host.files.stat(STACK_DIRECTORY)).toMatchObject({ value: { kind: "directory" } });
+  clusterObjects.clear();
+  await runWatch(node, [[5 * MINUTE, () => undefined]], memoryState(), []);
+  expect(await node.host.files.stat(STACK_DIRECTORY)).toEqual({ ok: true, value: null });
 });

@@ -1,6 +1,6 @@
 /**
- * Looks twice a minute whether k0s refuses objects of this node's manifests. It gives up after a minute and says so only in its
- * log; when what was missing has come it is made to try again.
+ * Checks twice a minute whether k0s has failed to apply this node's manifests. k0s gives up after a minute and only
+ * logs the error, so the watch reports it and triggers a retry once the missing prerequisite exists.
  */
 import { tidyUndone } from "../../apply/undo/remove-stacks.ts";
 import { hasKindsNow, readRefusals, readStack, touchedAtMs, tryAgain } from "../../k0s/manifests/ask.ts";
@@ -13,21 +13,21 @@ import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../nod
 
 export interface ManifestWatch extends WatchPorts<"operations"> {
   readonly stateDir: string;
-  /** Names, of a controller in service. */
+  /** Returns the names of the manifest stacks, if this is a controller in service. */
   readonly stacks: () => readonly string[];
 }
 
 interface Memory {
-  /** Up to where the journal was read. */
+  /** The journal has been read up to this time. */
   readonly afterMs: number;
-  /** Process of k0s at the last look. */
+  /** The PID of k0s at the last poll. */
   readonly pid?: number;
   readonly startedMs?: number;
   readonly standings: Readonly<Record<string, RefusedStack>>;
 }
 
 const POLL_MS = 30_000;
-/** Until then a k0s that was started anew leads nothing. */
+/** A restarted k0s needs this long to become leader. */
 const LEASE_MS = 60_000;
 
 export interface ManifestWatcher extends Watcher {
@@ -39,7 +39,7 @@ export function manifestWatcher(watch: ManifestWatch): ManifestWatcher {
   const memory = remembered<Memory>(watch, { afterMs: 0, standings: {} });
   const leaving = new Map<string, number>();
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const isBusy = (): boolean => state.operations.running() !== undefined;
     await tidyUndone(host, stateDir, { seen: leaving, isBusy });
     const names = stacks();
@@ -54,47 +54,51 @@ export function manifestWatcher(watch: ManifestWatch): ManifestWatcher {
         pid: mainPid,
       };
     }
-    // A clock that went back.
+    // Taking the minimum handles a clock that was set back.
     const refusals = await readRefusals(host, Math.min(memory.value.afterMs, nowMs));
     if (refusals === undefined) return;
     const standings: Record<string, RefusedStack> = {};
     for (const name of names) {
       const [known, refusal] = [memory.value.standings[name], refusals.get(name)];
-      const standing = refusal === undefined ? known : noteRefusal(known, refusal);
-      const next = standing === undefined ? undefined : await judge(name, standing, nowMs);
+      const refused = refusal === undefined ? known : noteRefusal(known, refusal);
+      const next = refused === undefined ? undefined : await checkRefusedStack(name, refused, nowMs);
       if (next !== undefined) standings[name] = next;
     }
     const afterMs = Math.max(memory.value.afterMs, ...[...refusals.values()].map(({ atMs }) => atMs));
     memory.value = { ...memory.value, afterMs, standings };
   }
 
-  /** Undefined: nothing is refused any more. */
-  async function judge(name: string, standing: RefusedStack, nowMs: number): Promise<RefusedStack | undefined> {
+  /** Reports or retries a refused stack. Returns its new state, or undefined if it is no longer refused. */
+  async function checkRefusedStack(
+    name: string,
+    refused: RefusedStack,
+    nowMs: number,
+  ): Promise<RefusedStack | undefined> {
     const touchedMs = Math.max(await touchedAtMs(host, name), memory.value.startedMs ?? 0);
-    const next = nextOf(standing, touchedMs, nowMs);
-    if (next === "wait") return standing;
+    const next = nextOf(refused, touchedMs, nowMs);
+    if (next === "wait") return refused;
     const wanted = await readStack(host, name);
     if (next === "ask") {
       const found = await findObjects(host, wanted);
-      if (!found.ok) return standing;
-      const isThere = wanted.every((object) => copyOf(object, found.value) !== undefined);
-      // Another controller may lead by now: then it is its to tell.
-      if (isThere && standing.message !== undefined) {
+      if (!found.ok) return refused;
+      const isApplied = wanted.every((object) => copyOf(object, found.value) !== undefined);
+      // If objects are still missing, another controller may be the leader now and will report them.
+      if (isApplied && refused.message !== undefined) {
         const message = `k0s has applied the manifests ${name}, of which it had refused something`;
         tell(watch, { kind: "manifests", severity: "info", message });
       }
       return undefined;
     }
-    const message = tellRefusal(standing.refusal, wanted);
-    if (standing.message === undefined) {
+    const message = tellRefusal(refused.refusal, wanted);
+    if (refused.message === undefined) {
       tell(watch, { kind: "manifests", severity: "error", message });
     }
-    const isKindMissing = standing.refusal.reasons.flatMap(kindsNotFound).length > 0;
-    const isWorthIt = isKindMissing ? await hasKindsNow(host, standing.refusal, wanted) : isDue(standing, nowMs);
-    if (!isWorthIt) return { ...standing, message };
-    const again = await tryAgain(host, name);
-    if (!again.ok) say(`k0s could not be made to try the manifests ${name} again: ${again.error.message}`);
-    return { ...standing, message, tries: standing.tries + 1, triedMs: host.clock.nowMs() };
+    const isKindMissing = refused.refusal.reasons.flatMap(kindsNotFound).length > 0;
+    const shouldRetry = isKindMissing ? await hasKindsNow(host, refused.refusal, wanted) : isDue(refused, nowMs);
+    if (!shouldRetry) return { ...refused, message };
+    const retried = await tryAgain(host, name);
+    if (!retried.ok) say(`k0s could not be made to try the manifests ${name} again: ${retried.error.message}`);
+    return { ...refused, message, tries: refused.tries + 1, triedMs: host.clock.nowMs() };
   }
 
   return {
@@ -102,6 +106,6 @@ export function manifestWatcher(watch: ManifestWatch): ManifestWatcher {
       Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
         message === undefined || !stacks().includes(name) ? [] : [{ name: `manifests ${name}`, message }],
       ),
-    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "the manifests could not be watched" }),
+    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "the manifests could not be watched" }),
   };
 }

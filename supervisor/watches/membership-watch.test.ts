@@ -11,25 +11,25 @@ import { membershipWatcher } from "./membership-watch.ts";
 import { tellLost } from "../status/membership-status.ts";
 
 const PEM = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem";
-const part = (label: string): string => `-----BEGIN ${label}-----\n${label}\n-----END ${label}-----`;
+const pemBlock = (label: string): string => `-----BEGIN ${label}-----\n${label}\n-----END ${label}-----`;
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-/** As the kubelet writes it once it has its certificate. */
+/** The kubeconfig as the kubelet writes it once it has its certificate. */
 const KUBELET_CONF = stringify({
   clusters: [{ cluster: { server: "https://192.0.2.9:6443", "certificate-authority-data": base64("the CA") } }],
   users: [{ user: { "client-certificate": PEM, "client-key": PEM } }],
 });
 
-type Said = number | "tls" | "tls-expired" | "refused" | Readonly<Record<string, unknown>>;
+type FakeResponse = number | "tls" | "tls-expired" | "refused" | Readonly<Record<string, unknown>>;
 
 function machine(files: Readonly<Record<string, string>> = {}) {
   const asked: HttpRequest[] = [];
-  const cluster = { says: 200 as Said };
+  const cluster = { says: 200 as FakeResponse };
   const host = fakeHost({
     nowMs: Date.UTC(2026, 4, 1),
     files: {
       "/var/lib/k0s/kubelet.conf": KUBELET_CONF,
-      [PEM]: `${part("CERTIFICATE")}\n${part("EC PRIVATE KEY")}\n`,
+      [PEM]: `${pemBlock("CERTIFICATE")}\n${pemBlock("EC PRIVATE KEY")}\n`,
       ...files,
     },
     http: async (request) => {
@@ -44,21 +44,21 @@ function machine(files: Readonly<Record<string, string>> = {}) {
   return { host, asked, cluster };
 }
 
-describe("asking as the kubelet does", () => {
-  test("with its certificate and key, for its own Node, trusting the cluster's CA alone", async () => {
+describe("querying membership with the kubelet's credentials", () => {
+  test("requests its own Node with the kubelet's certificate, trusting only the cluster's CA", async () => {
     const { host, asked } = machine();
     expect(await askMembership(host, "w1")).toBe("known");
     expect(asked[0]).toMatchObject({
       url: "https://192.0.2.9:6443/api/v1/nodes/w1",
       trust: "the CA",
       isTrustAlone: true,
-      identity: { certificate: part("CERTIFICATE") },
+      identity: { certificate: pemBlock("CERTIFICATE") },
     });
-    expect(asked[0]?.identity?.privateKey.reveal()).toBe(part("EC PRIVATE KEY"));
+    expect(asked[0]?.identity?.privateKey.reveal()).toBe(pemBlock("EC PRIVATE KEY"));
     expect(asked[0]).not.toHaveProperty("bearer");
   });
 
-  test("what says nothing of membership is not taken for an answer", async () => {
+  test("returns undefined for responses that prove nothing about membership", async () => {
     for (const says of [403, 500, 503, "refused", "tls-expired"] as const) {
       const { host, cluster } = machine();
       cluster.says = says;
@@ -70,7 +70,7 @@ describe("asking as the kubelet does", () => {
   });
 });
 
-const nodeThatIs = (status: string, message: string): Said => ({
+const nodeWithReadyStatus = (status: string, message: string): FakeResponse => ({
   kind: "Node",
   status: {
     conditions: [
@@ -80,44 +80,60 @@ const nodeThatIs = (status: string, message: string): Said => ({
   },
 });
 
-describe("whether this node is ready, which k0s itself does not know", () => {
+describe("node readiness, which k0s itself does not know", () => {
   const NO_NETWORK = "container runtime network not ready: cni plugin not initialized";
   test.each([
-    ["ready", nodeThatIs("True", "kubelet is posting ready status"), { isReady: true }],
-    ["not ready: why", nodeThatIs("False", NO_NETWORK), { isReady: false, why: NO_NETWORK }],
-    ["silent", nodeThatIs("Unknown", ""), { isReady: false, why: "the kubelet has not said why" }],
-    ["without a condition", { kind: "Node" }, { isReady: false, why: "the kubelet has not said why" }],
-    ["gone", 404, { isReady: false, why: "the cluster has no Node of this name", isAbsent: true as const }],
-    ["refused", 401, { why: "the API server answered with status 401" }],
-    ["unanswered", "refused", { why: "no answer" }],
-    ["something else", { kind: "Status" }, { why: "the API server answered with something that is no Node" }],
-  ] satisfies readonly (readonly [string, Said, unknown])[])("%s", async (_name, says, is) => {
+    ["reports a ready Node", nodeWithReadyStatus("True", "kubelet is posting ready status"), { isReady: true }],
+    ["reports why a Node is not ready", nodeWithReadyStatus("False", NO_NETWORK), { isReady: false, why: NO_NETWORK }],
+    [
+      "reports an Unknown condition as not ready",
+      nodeWithReadyStatus("Unknown", ""),
+      { isReady: false, why: "the kubelet has not said why" },
+    ],
+    [
+      "reports a Node without a condition as not ready",
+      { kind: "Node" },
+      { isReady: false, why: "the kubelet has not said why" },
+    ],
+    [
+      "reports a missing Node",
+      404,
+      { isReady: false, why: "the cluster has no Node of this name", isAbsent: true as const },
+    ],
+    ["reports unknown readiness for a 401", 401, { why: "the API server answered with status 401" }],
+    ["reports unknown readiness without a response", "refused", { why: "no answer" }],
+    [
+      "reports unknown readiness for a response that is not a Node",
+      { kind: "Status" },
+      { why: "the API server answered with something that is no Node" },
+    ],
+  ] satisfies readonly (readonly [string, FakeResponse, unknown])[])("%s", async (_name, says, expected) => {
     const { host, cluster } = machine();
     cluster.says = says;
-    expect(await askReadiness(host, "w1", "boot")).toEqual(is);
+    expect(await askReadiness(host, "w1", "boot")).toEqual(expected);
   });
 
-  test("a node without a kubelet is neither, and nobody is asked", async () => {
+  test("is undefined without a kubelet, and sends no request", async () => {
     const { host, asked } = machine({ "/var/lib/k0s/kubelet.conf": "half: [" });
     expect(await askReadiness(host, "w1", "boot")).toBeUndefined();
     expect(asked).toEqual([]);
   });
 });
 
-async function watched(plan: readonly Said[], unit: "k0sworker" | "k0scontroller" = "k0sworker", seen?: Seen) {
+async function runWatch(plan: readonly FakeResponse[], unit: "k0sworker" | "k0scontroller" = "k0sworker", seen?: Seen) {
   const { host, cluster } = machine();
   const state = memoryState();
   if (seen !== undefined) state.meta.set("node-seen", seen);
   const ending = new AbortController();
   const told: (string | undefined)[] = [];
-  let look = 0;
+  let round = 0;
   cluster.says = plan[0] ?? 200;
   const sleep = async (ms: number): Promise<void> => {
     told.push(tellLost(watcher.lost()));
     await host.clock.sleep(ms);
-    look += 1;
-    cluster.says = plan[look] ?? 200;
-    if (look === plan.length) ending.abort();
+    round += 1;
+    cluster.says = plan[round] ?? 200;
+    if (round === plan.length) ending.abort();
   };
   const watcher = membershipWatcher({
     host: { ...host, clock: { ...host.clock, sleep } },
@@ -136,9 +152,9 @@ async function watched(plan: readonly Said[], unit: "k0sworker" | "k0scontroller
   };
 }
 
-describe("a node that the cluster does not know any more", () => {
-  test("a deleted Node is told with the time since when, and how the kubelet comes back", async () => {
-    const { told, events } = await watched([200, 200, 404, 404, 404, 200, 200]);
+describe("a node that has lost its cluster membership", () => {
+  test("reports a deleted Node with the time and how to register again", async () => {
+    const { told, events } = await runWatch([200, 200, 404, 404, 404, 200, 200]);
     expect(told.slice(0, 3)).toEqual([undefined, undefined, undefined]);
     expect(told[3]).toBe(
       "the cluster does not know this node any more: its Node object was deleted (since 2026-05-01T00:03:00.000Z); the kubelet registers when it starts: `cctl restart NODE k0sworker`",
@@ -151,29 +167,29 @@ describe("a node that the cluster does not know any more", () => {
     ]);
   });
 
-  test("a certificate that the cluster refuses needs a reset and a new token, and says so", async () => {
-    const { told } = await watched([401, 401]);
+  test("advises a reset and a new token when the cluster rejects the certificate", async () => {
+    const { told } = await runWatch([401, 401]);
     expect(told.at(-1)).toContain("the cluster refuses this node");
     expect(told.at(-1)).toContain("cctl reset");
     expect(told.at(-1)).toContain("cctl join-token");
-    expect((await watched(["tls", "tls"])).told.at(-1)).toContain("can't prove to be of the cluster");
+    expect((await runWatch(["tls", "tls"])).told.at(-1)).toContain("can't prove to be of the cluster");
   });
 
-  test("one look, a cable, a controller that restarts: nothing is said", async () => {
-    expect((await watched([200, 404, 200, "refused", 503, 200, 401])).events).toEqual([]);
+  test("ignores a single bad response, a network outage and a controller restart", async () => {
+    expect((await runWatch([200, 404, 200, "refused", 503, 200, 401])).events).toEqual([]);
   });
 
-  test("a node that had not registered yet was told that its Node object was deleted, and to restart", async () => {
-    const starting = await watched([404, 404, 404, 404], "k0sworker", "no");
+  test("does not report a Node as deleted before it has ever registered", async () => {
+    const starting = await runWatch([404, 404, 404, 404], "k0sworker", "no");
     expect(starting).toMatchObject({ told: [undefined, undefined, undefined, undefined], seen: "no", events: [] });
-    // Once it was there, its absence is what it was for others.
-    const registered = await watched([404, 404, nodeThatIs("False", ""), 404, 404, 404], "k0sworker", "no");
+    // Once the Node has existed, its absence counts as a deletion.
+    const registered = await runWatch([404, 404, nodeWithReadyStatus("False", ""), 404, 404, 404], "k0sworker", "no");
     expect(registered.seen).toBe("registered");
     expect(registered.told.at(-1)).toContain("its Node object was deleted");
-    expect((await watched([nodeThatIs("True", "")], "k0sworker", "no")).seen).toBe("ready");
+    expect((await runWatch([nodeWithReadyStatus("True", "")], "k0sworker", "no")).seen).toBe("ready");
   });
 
-  test("on a controller it is k0scontroller that brings it back", async () => {
-    expect((await watched([404, 404], "k0scontroller")).told.at(-1)).toContain("`cctl restart NODE k0scontroller`");
+  test("advises restarting k0scontroller on a controller", async () => {
+    expect((await runWatch([404, 404], "k0scontroller")).told.at(-1)).toContain("`cctl restart NODE k0scontroller`");
   });
 });

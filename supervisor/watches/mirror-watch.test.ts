@@ -24,7 +24,7 @@ const generation = ({ esp }: FakeDisk): number => {
   const env = decodeBootEnv(new TextEncoder().encode(esp.get("corium/env") ?? ""));
   return env.ok ? env.value.generation - newBootEnv(INSTALLATION).generation : -1;
 };
-/** The facts of the disk that GRUB came from. */
+/** Returns the boot facts for a boot from the given disk. */
 const facts = (installation: string): BootFacts => {
   const { esp, bootA: boot, rootA: root, state, data } = partUuidsOf(installation);
   return {
@@ -35,13 +35,13 @@ const facts = (installation: string): BootFacts => {
     partUuids: { esp, boot, root, state, data },
   };
 };
-const ask = (mirror: FakeMirror, from = INSTALLATION) =>
+const markSlotBad = (mirror: FakeMirror, from = INSTALLATION) =>
   bootState(mirror.host, facts(from), { kind: "set-state", slot: "B", verdict: "bad" });
 const writesTo = ({ host }: FakeMirror, name: string): readonly string[] =>
   host.calls.filter((call) => new RegExp(`^exec (mkfs|dd of|mount .*rw.*) .*${name}`).test(call));
 
 describe("a mirrored system", () => {
-  test("two equal disks are looked at and left alone; later looks read sysfs only", async () => {
+  test("leaves two identical disks alone, and later checks read only sysfs", async () => {
     const { tend, told, host } = machine();
     await tend();
     expect(told).toEqual([]);
@@ -51,7 +51,7 @@ describe("a mirrored system", () => {
     expect(host.calls.filter((call) => call.startsWith("exec"))).toHaveLength(before);
   });
 
-  test("a disk of it is being replaced: its members are not taken back by two at once", async () => {
+  test("does not re-add members while a disk replacement is in progress", async () => {
     const mirror = machine();
     const [, second] = mirror.disks;
     Object.assign(second, { state: "out" });
@@ -67,7 +67,7 @@ describe("a mirrored system", () => {
     expect(told).toContainEqual(expect.stringContaining("the system runs without its mirror"));
   });
 
-  test("somebody looks at the ESP just when it is to be unmounted: it is tried again, not taken for a failure", async () => {
+  test("retries unmounting a busy ESP instead of failing", async () => {
     const mirror = machine();
     const { programs } = mirror.host;
     const umount = programs.get("umount");
@@ -77,54 +77,54 @@ describe("a mirrored system", () => {
       if (busyTries < 0) return umount?.(call, fake) ?? "";
       return { exitCode: 32, stderr: `umount: ${call.argv.at(-1) ?? ""}: target is busy.` };
     });
-    const asked = ask(mirror);
+    const pending = markSlotBad(mirror);
     await mirror.host.clock.sleep(1_000);
-    expect(await asked).toEqual({ ok: true, value: "" });
+    expect(await pending).toEqual({ ok: true, value: "" });
     expect([busyTries < 0, mirror.disks.map(generation)]).toEqual([true, [1, 1]]);
   });
 
-  test("the boot environment is written to both disks, whichever was booted", async () => {
+  test("writes the boot environment to both disks, whichever was booted", async () => {
     for (const from of [INSTALLATION, twinOf(INSTALLATION)]) {
       const mirror = machine();
-      expect(await ask(mirror, from)).toEqual({ ok: true, value: "" });
+      expect(await markSlotBad(mirror, from)).toEqual({ ok: true, value: "" });
       expect(mirror.disks.map(generation)).toEqual([1, 1]);
     }
   });
 
-  test("a disk that has not got everything keeps its old environment, so that GRUB takes the other", async () => {
+  test("leaves the old environment on an out-of-sync disk, so that GRUB uses the other", async () => {
     for (const state of ["spare", "out", "faulty"] as const) {
       const mirror = machine();
       mirror.disks[0].state = state;
       mirror.show();
-      expect((await ask(mirror)).ok).toBe(true);
+      expect((await markSlotBad(mirror)).ok).toBe(true);
       expect(mirror.disks.map(generation)).toEqual([0, 1]);
       expect(writesTo(mirror, "vda")).toEqual([]);
     }
   });
 
-  test("the newer of two environments is what is decided upon", async () => {
+  test("uses the newer of two boot environments", async () => {
     const mirror = machine();
     mirror.disks[0].state = "out";
     mirror.show();
-    await ask(mirror);
+    await markSlotBad(mirror);
     mirror.disks[0].state = "in_sync";
     mirror.show();
-    // What the newer one says already changes nothing, and a change goes on from it.
-    expect(await ask(mirror)).toEqual({ ok: true, value: "" });
+    // Setting a value that the newer environment already has changes nothing, and a real change builds on it.
+    expect(await markSlotBad(mirror)).toEqual({ ok: true, value: "" });
     expect(mirror.disks.map(generation)).toEqual([0, 1]);
     await bootState(mirror.host, facts(INSTALLATION), { kind: "set-primary", slot: "B" });
     expect(mirror.disks.map(generation)).toEqual([2, 2]);
   });
 
-  test("without a disk that has everything nothing is written", async () => {
+  test("writes nothing if no disk is in sync", async () => {
     const mirror = machine();
     for (const disk of mirror.disks) disk.state = "spare";
     mirror.show();
-    expect(await ask(mirror)).toMatchObject({ ok: false, error: { code: "boot-environment" } });
+    expect(await markSlotBad(mirror)).toMatchObject({ ok: false, error: { code: "boot-environment" } });
     expect(mirror.disks.map(generation)).toEqual([0, 0]);
   });
 
-  test("a disk that was pulled and comes back is taken back, and made equal once it has everything", async () => {
+  test("re-adds a pulled disk that returns, and copies the boot loader once it is in sync", async () => {
     const mirror = machine();
     const { disks, tend, told, show, host } = mirror;
     const [, second] = disks;
@@ -134,8 +134,8 @@ describe("a mirrored system", () => {
     await tend();
     expect(told).toEqual(["warning: the system runs without its mirror: /dev/vda alone has everything"]);
     expect(second.state).toBe("out");
-    await ask(mirror);
-    // Another name than before: the kernel gives the old one to nobody while it is held.
+    await markSlotBad(mirror);
+    // The disk returns under a new name, because the kernel does not reuse a name that is still held.
     second.isThere = true;
     second.name = "vdc";
     show();
@@ -157,7 +157,7 @@ describe("a mirrored system", () => {
     expect(host.calls.some((call) => call.startsWith("exec mkfs"))).toBe(false);
   });
 
-  test("a copy that a restart cut off goes on, in arrays that nobody writes to as well", async () => {
+  test("resumes a rebuild that a reboot interrupted, even on idle arrays", async () => {
     const { disks, tend, show, isCopying } = machine();
     disks[1].state = "spare";
     show();
@@ -165,15 +165,15 @@ describe("a mirrored system", () => {
     expect(isCopying()).toBe(true);
   });
 
-  test("a disk with no boot loader, or another one, gets that of the disk with the newest environment", async () => {
+  test("replaces a missing or different boot loader with the one from the disk with the newest environment", async () => {
     const { disks, tend } = machine();
     const [first, second] = disks;
     first.esp.clear();
     first.isFat = false;
     first.code = "";
     first.core = "older";
-    // What can't be read now may be the newest: only after a while it is believed to be lost.
-    for (let looks = 0; looks < 3; looks++) await tend();
+    // An unreadable environment may be the newest one, so it counts as lost only after several checks.
+    for (let round = 0; round < 3; round++) await tend();
     expect([first.code, first.core]).toEqual(["", "older"]);
     await tend();
     expect([first.code, first.core]).toEqual(["boot code", "core"]);
@@ -181,11 +181,11 @@ describe("a mirrored system", () => {
     expect(disks.map(generation)).toEqual([0, 0]);
   });
 
-  test("power lost at any call while a disk is made equal: the good one stays what it is, and the other becomes it", async () => {
+  test("survives a power loss at any call while syncing boot loaders, keeping the good disk intact", async () => {
     const calls = async (dieAt?: number): Promise<number> => {
       const mirror = machine();
       const { disks, host, reboot } = mirror;
-      // What an older release left on the first disk, with the environment of today or one before it.
+      // The first disk has an older release's boot loader and an older environment.
       disks[0].core = "older";
       disks[0].code = "older";
       disks[0].esp.set("EFI/BOOT/BOOTX64.EFI", "older");
@@ -198,10 +198,10 @@ describe("a mirrored system", () => {
       } catch (thrown) {
         if (!(thrown instanceof MachineDied)) throw thrown;
       }
-      const made = host.calls.length - before;
+      const callCount = host.calls.length - before;
       reboot();
       const again = mirrorTender({ host, installation: INSTALLATION, tell: () => undefined });
-      for (let looks = 0; looks < 5; looks++) await again();
+      for (let round = 0; round < 5; round++) await again();
       for (const { core, code, esp } of disks)
         expect({ dieAt, core, code, shim: esp.get("EFI/BOOT/BOOTX64.EFI") }).toEqual({
           dieAt,
@@ -210,14 +210,14 @@ describe("a mirrored system", () => {
           shim: "shim",
         });
       expect(disks.map(generation)).toEqual([1, 1]);
-      return made;
+      return callCount;
     };
     const total = await calls();
     expect(total).toBeGreaterThan(30);
     for (let dieAt = 1; dieAt <= total; dieAt += 1) await calls(dieAt);
   }, 60_000);
 
-  test("while another program has the ESPs, both wait: one is not read as empty, and not written twice at once", async () => {
+  test("waits while another program holds the ESP lock, for both reads and writes", async () => {
     const mirror = machine();
     const { disks, tend, host } = mirror;
     disks[0].core = "older";
@@ -233,13 +233,13 @@ describe("a mirrored system", () => {
     ]);
     expect(shown).toEqual({ ok: true, value: "A\n" });
     expect(disks[1].core).toBe("older");
-    // A holder that was killed does not hold it for ever.
+    // The lock of a killed process expires.
     host.put("/run/corium/esp.lock", "0");
     await host.clock.sleep(400_000);
     expect((await bootState(host, facts(INSTALLATION), { kind: "get-primary" })).ok).toBe(true);
   });
 
-  test("a disk that went on alone is not merged with this one, and that is said once", async () => {
+  test("does not merge a disk that ran on its own, and reports it once", async () => {
     const { disks, tend, told, show, host } = machine();
     disks[1].state = "out";
     disks[1].hasRunAlone = true;
@@ -253,7 +253,7 @@ describe("a mirrored system", () => {
     expect(host.calls.some((call) => /--re-add|--add/.test(call))).toBe(false);
   });
 
-  test("a member that failed while its disk is there is not taken back again and again", async () => {
+  test("does not keep re-adding a faulty member whose disk is still present", async () => {
     const { disks, tend, show, host } = machine();
     disks[1].state = "faulty";
     show();
@@ -262,17 +262,17 @@ describe("a mirrored system", () => {
   });
 });
 
-test("after one look that threw, nobody looked after the mirror until the next boot", async () => {
-  const said: string[] = [];
+test("keeps watching the mirror after a check throws", async () => {
+  const logged: string[] = [];
   const ending = new AbortController();
   await mirrorWatcher({
     host: machine().host,
     installation: INSTALLATION,
     tell: () => undefined,
-    say: (line) => (said.push(line) === 2 ? ending.abort() : undefined),
+    say: (line) => (logged.push(line) === 2 ? ending.abort() : undefined),
     isReplaced: () => {
       throw new Error("database is locked");
     },
   }).watch(ending.signal);
-  expect(said).toEqual(Array(2).fill("the mirror of the system could not be watched: database is locked"));
+  expect(logged).toEqual(Array(2).fill("the mirror of the system could not be watched: database is locked"));
 });

@@ -1,6 +1,6 @@
 /**
- * Keeps the two disks of a mirrored system equal: takes a returned disk back, and writes its boot loader and boot
- * environment anew once it has everything. Until then GRUB prefers the other one.
+ * Keeps both disks of a mirrored system identical. The watch re-adds a disk that returns, and rewrites its boot loader
+ * and boot environment once it is in sync. Until then GRUB prefers the other disk.
  */
 import { newestEnv } from "../../boot/bootenv.ts";
 import { readEnv, withEspLock } from "../../boot/esp.ts";
@@ -20,13 +20,16 @@ export interface MirrorWatch {
   readonly host: Pick<Host, "exec" | "files" | "clock">;
   readonly installation: string;
   readonly tell: (severity: "info" | "warning" | "error", message: string) => void;
-  /** While a disk of the system is replaced its new members are somebody else's work. */
+  /** Returns true while a system disk is being replaced. The replacement then manages the members. */
   readonly isReplaced?: () => boolean;
 }
 
 const POLL_MS = 10_000;
-/** So many looks in a row an environment may be unreadable before it is taken for lost, and written from the other. */
-const PATIENCE = 3;
+/**
+ * A boot environment may be unreadable for this many consecutive checks before it counts as lost and is copied from the
+ * other disk.
+ */
+const MAX_UNREADABLE_CHECKS = 3;
 
 export const mirrorWatcher = (watch: MirrorWatch & Pick<WatchPorts, "say">): Watcher =>
   watcher(watch, {
@@ -35,43 +38,49 @@ export const mirrorWatcher = (watch: MirrorWatch & Pick<WatchPorts, "say">): Wat
     failure: "the mirror of the system could not be watched",
   });
 
-/** One look, and what it asks for. Where nothing changed since the last one, it costs a few reads of sysfs. */
+/**
+ * Returns a function that checks the system mirror once and makes any needed repairs. If nothing has changed since the
+ * last call, it only reads a few sysfs files.
+ */
 export function mirrorTender({ host, installation, tell, isReplaced = () => false }: MirrorWatch): () => Promise<void> {
-  let settled = "";
+  let lastHandled = "";
   let wasWhole = true;
   let unreadable = 0;
-  const told = new Set<string>();
-  const complain = (error: AppError): void => {
+  const reportedErrors = new Set<string>();
+  const reportErrorOnce = (error: AppError): void => {
     const message = formatError(error);
-    if (!told.has(message)) tell("error", message);
-    told.add(message);
+    if (!reportedErrors.has(message)) tell("error", message);
+    reportedErrors.add(message);
   };
   return async () => {
     if (isReplaced()) return;
     const names = await host.files.list("/sys/block");
-    const seen = JSON.stringify([names, await readMirrorArrays(host, installation)]);
-    if (seen === settled) return;
+    const current = JSON.stringify([names, await readMirrorArrays(host, installation)]);
+    if (current === lastHandled) return;
     const read = await readMirror(host, installation);
-    if (!read.ok) return complain(read.error);
+    if (!read.ok) return reportErrorOnce(read.error);
     const mirror = read.value;
     const isWholeNow = isWhole(mirror);
-    if (!isWholeNow && wasWhole) tell("warning", `the system runs without its mirror: ${describe(mirror)}`);
+    if (!isWholeNow && wasWhole)
+      tell("warning", `the system runs without its mirror: ${describeDegradedMirror(mirror)}`);
     const { added, problems } = await rejoin(host, mirror, installation);
-    problems.forEach(complain);
+    problems.forEach(reportErrorOnce);
     if (added.length > 0) tell("info", `taken back into the mirror and being copied to: ${added.join(", ")}`);
     if (isWholeNow) {
-      const equal = await withEspLock(host, () => makeEqual(host, mirror, tell, unreadable >= PATIENCE));
-      unreadable = equal.ok ? 0 : unreadable + 1;
-      if (!equal.ok) return unreadable > PATIENCE ? complain(equal.error) : undefined;
+      const synced = await withEspLock(host, () =>
+        syncBootLoaders(host, mirror, tell, unreadable >= MAX_UNREADABLE_CHECKS),
+      );
+      unreadable = synced.ok ? 0 : unreadable + 1;
+      if (!synced.ok) return unreadable > MAX_UNREADABLE_CHECKS ? reportErrorOnce(synced.error) : undefined;
       if (!wasWhole) tell("info", "the system is mirrored on both disks again");
-      told.clear();
+      reportedErrors.clear();
     }
     wasWhole = isWholeNow;
-    settled = seen;
+    lastHandled = current;
   };
 }
 
-const describe = ({ arrays, disks }: Mirror): string => {
+const describeDegradedMirror = ({ arrays, disks }: Mirror): string => {
   const working = disks.filter(({ isInSync }) => isInSync).map(({ path }) => path);
   return working.length === 1 ? `${working[0]} alone has everything` : arrays.map(describeArray).join("; ");
 };
@@ -79,17 +88,17 @@ const describe = ({ arrays, disks }: Mirror): string => {
 const describeArray = ({ role, members }: MirrorArray): string =>
   `${role} on ${members.map(({ kernelName, state }) => `${kernelName} (${state})`).join(", ")}`;
 
-/** From the disk whose environment GRUB would take to the others, one after the other. */
-async function makeEqual(
+/** Copies the boot loader from the disk whose environment GRUB would use to the other disks, one at a time. */
+async function syncBootLoaders(
   host: MirrorWatch["host"],
   { disks }: Mirror,
   tell: MirrorWatch["tell"],
-  isLossBelieved: boolean,
+  treatUnreadableAsLost: boolean,
 ): Promise<Result<void, AppError>> {
-  const whole = disks.filter(({ isInSync }) => isInSync);
-  const source = await newestDisk(host, whole, isLossBelieved);
+  const inSync = disks.filter(({ isInSync }) => isInSync);
+  const source = await findDiskWithNewestEnv(host, inSync, treatUnreadableAsLost);
   if (!source.ok) return source;
-  for (const disk of whole.filter((each) => each !== source.value)) {
+  for (const disk of inSync.filter((each) => each !== source.value)) {
     const copied = await copyLoader(host, source.value, disk);
     if (!copied.ok) return copied;
     if (copied.value)
@@ -98,16 +107,16 @@ async function makeEqual(
   return ok(undefined);
 }
 
-/** What can't be read just now may be the newest. */
-async function newestDisk(
+/** Fails on an unreadable environment unless it counts as lost, because it may be the newest one. */
+async function findDiskWithNewestEnv(
   host: MirrorWatch["host"],
   disks: readonly MirrorDisk[],
-  isLossBelieved: boolean,
+  treatUnreadableAsLost: boolean,
 ): Promise<Result<MirrorDisk, AppError>> {
   const read = [];
   for (const disk of disks) read.push({ disk, env: await readEnv(host, espOf(disk)) });
   const lost = read.find(({ env }) => !env.ok);
-  if (lost?.env.ok === false && !isLossBelieved) return lost.env;
+  if (lost?.env.ok === false && !treatUnreadableAsLost) return lost.env;
   const newest = newestEnv(read.flatMap(({ env }) => (env.ok ? [env.value] : [])));
   const found = read.find(({ env }) => env.ok && env.value === newest);
   if (found !== undefined) return ok(found.disk);

@@ -13,7 +13,7 @@ const wg0: WatchedOverlay = {
   peers: [{ publicKey: key, endpoint: "hub.example.net:51820", allowedIPs: ["10.10.0.2/32"] }],
 };
 
-/** A hub that changes its address, and a kernel that follows what `wg set` says. */
+/** Fakes a hub that changes its address, and a kernel that applies `wg set`. */
 function machine() {
   const kernel = { endpoint: "192.0.2.1:51820", hubAt: "192.0.2.1", heardAt: startMs / 1000, sent: 0, rx: 100 };
   const host = fakeHost({
@@ -33,10 +33,10 @@ function machine() {
   return { host, kernel };
 }
 
-const told = (state: ReturnType<typeof memoryState>): string[] =>
+const eventLines = (state: ReturnType<typeof memoryState>): string[] =>
   state.events.since(0).map(({ kind, message }) => `${kind}: ${message}`);
 
-test("a hub that changed its address is found again, and each half minute once looked for", async () => {
+test("follows a hub that changes its address, polling twice a minute", async () => {
   const { host, kernel } = machine();
   const state = memoryState();
   const ending = new AbortController();
@@ -54,7 +54,7 @@ test("a hub that changed its address is found again, and each half minute once l
   });
   await watcher.watch(ending.signal);
   expect(kernel.endpoint).toBe("192.0.2.9:51820");
-  expect(told(state)).toContain(
+  expect(eventLines(state)).toContain(
     "overlay-endpoint: overlay wg0: peer hub.example.net moved from 192.0.2.1 to 192.0.2.9",
   );
   const dumps = host.calls.filter((call) => call === "exec wg show all dump").length;
@@ -62,7 +62,7 @@ test("a hub that changed its address is found again, and each half minute once l
   expect(watcher.memory()[0]).toMatchObject({ overlay: "wg0", seen: "up" });
 });
 
-test("a daemon that starts anew does not say again what it said", async () => {
+test("does not repeat events after a daemon restart", async () => {
   const { host } = machine();
   const state = memoryState();
   const run = async (): Promise<void> => {
@@ -73,17 +73,17 @@ test("a daemon that starts anew does not say again what it said", async () => {
   };
   await run();
   await run();
-  expect(told(state)).toEqual(["overlay-peer: overlay wg0: peer STD2rTn0… (hub.example.net:51820) is heard"]);
+  expect(eventLines(state)).toEqual(["overlay-peer: overlay wg0: peer STD2rTn0… (hub.example.net:51820) is heard"]);
 });
 
-test("without an overlay in the document no program is run", async () => {
+test("runs no program if the document has no overlay", async () => {
   const { host } = machine();
   const options = { host, state: memoryState(), overlays: () => [], memoryPath: "/run/x", say: () => {} };
   await overlayWatcher(options).round();
   expect(host.calls).toEqual([]);
 });
 
-test("a new endpoint that waits to be confirmed is not led back to the old name", async () => {
+test("does not revert a new endpoint that awaits confirmation", async () => {
   const { host, kernel } = machine();
   Object.assign(kernel, { endpoint: "198.51.100.1:51820", heardAt: 0 });
   const state = memoryState();

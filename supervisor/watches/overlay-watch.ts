@@ -1,6 +1,7 @@
 /**
- * Watches the peers of this node's overlays as long as the daemon runs: follows names that moved, says whom it hears no
- * more and why (docs/adr/0306-overlay-watch.md). Every half minute one `wg show`; who is silent, or just came, is asked.
+ * Watches the WireGuard overlay peers. The watch follows endpoints whose DNS name has moved, and reports which peers
+ * have gone silent and why (docs/adr/0306-overlay-watch.md). It runs `wg show` every 30 seconds, and probes peers that
+ * are silent or new.
  */
 import type { OverlayMemory, WatchedOverlay } from "../../wireguard/watch.ts";
 import { decide, withAnswer } from "../../wireguard/watch.ts";
@@ -10,14 +11,14 @@ import type { State } from "../../state/open.ts";
 
 export interface OverlayWatch extends WatchPorts {
   readonly state: Pick<State, "events" | "operations">;
-  /** The overlays that the document declares now. */
+  /** Returns the overlays that the document currently declares. */
   readonly overlays: () => readonly WatchedOverlay[];
 }
 
 const POLL_MS = 30_000;
 
 export interface OverlayWatcher extends Watcher {
-  /** What was found out about peers so far. */
+  /** Returns what the watch has learned about the peers so far. */
   readonly memory: () => OverlayMemory;
 }
 
@@ -25,9 +26,9 @@ export function overlayWatcher(watch: OverlayWatch): OverlayWatcher {
   const { host, overlays } = watch;
   const memory = remembered<OverlayMemory>(watch, []);
 
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     const specs = overlays();
-    // Until an apply is recorded the document is the old one, and a peer would be led back to its old name.
+    // Skip during an apply: the document is still the old one, so a peer would be reverted to its old endpoint.
     if (specs.length === 0 || watch.state.operations.running()?.kind === "apply") return;
     const interfaces = await readInterfaces(host);
     const decided = decide(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
@@ -37,13 +38,13 @@ export function overlayWatcher(watch: OverlayWatch): OverlayWatcher {
       tell(watch, { kind: "overlay-endpoint", severity: "info", message });
     }
     for (const probe of decided.probes) {
-      const answer = await ask(host, probe);
-      memory.value = withAnswer(memory.value, probe, answer, host.clock.nowMs() / 1000);
+      const probeResult = await ask(host, probe);
+      memory.value = withAnswer(memory.value, probe, probeResult, host.clock.nowMs() / 1000);
     }
   };
 
   return {
     memory: () => memory.value,
-    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "overlays could not be watched" }),
+    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "overlays could not be watched" }),
   };
 }

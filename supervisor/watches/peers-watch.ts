@@ -1,4 +1,7 @@
-/** Writes down where the other controllers are: before k0s starts they are greeted, and then etcd can't be asked. */
+/**
+ * Saves the other controllers' addresses to a file. They are contacted before k0s starts, when etcd cannot be queried
+ * yet.
+ */
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import type { Document } from "../../config/document.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
@@ -11,11 +14,11 @@ import { peersPath } from "../restore/stand-down.ts";
 import { type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 const POLL_MS = 120_000;
-/** Until etcd has answered once. */
+/** The poll interval until etcd has responded once. */
 const FIRST_POLL_MS = 20_000;
 
 export interface PeersWatch extends Swap, Pick<WatchPorts, "say"> {
-  /** Once the node is in service. */
+  /** Returns the document once the node is in service. */
   readonly document: () => Document | undefined;
 }
 
@@ -27,25 +30,30 @@ function formatPeers({ cluster, ha }: Document, members: readonly Member[]): str
 
 export function peersWatcher(watch: PeersWatch): Watcher {
   const { host, paths } = watch;
-  let hasAnswered = false;
+  let hasResponded = false;
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const document = watch.document();
     if (document === undefined || !mayBeSeveral(document)) return;
     const stored = await host.files.readText(peersPath(paths));
     const before = stored.ok ? stored.value : "";
     // Starting k0s is expensive, so it is only asked to confirm a change that the local list shows.
     const local = await readLocalMembers(host);
-    if (hasAnswered && local !== undefined && formatPeers(document, local) === before) return;
+    if (hasResponded && local !== undefined && formatPeers(document, local) === before) return;
     const members = await readMembers(host);
     if (!members.ok) return;
-    hasAnswered = true;
+    hasResponded = true;
     const text = formatPeers(document, members.value);
     if (text === before) return;
     const written = await host.files.write(peersPath(paths), text, { mode: 0o644 });
     if (!written.ok) throw new Error(formatError(written.error));
   }
 
-  const pollMs = (): number => (hasAnswered ? POLL_MS : FIRST_POLL_MS);
-  return watcher(watch, { look, pollMs, isSlow: true, failure: "the other controllers could not be written down" });
+  const pollMs = (): number => (hasResponded ? POLL_MS : FIRST_POLL_MS);
+  return watcher(watch, {
+    look: poll,
+    pollMs,
+    isSlow: true,
+    failure: "the other controllers could not be written down",
+  });
 }

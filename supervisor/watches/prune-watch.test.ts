@@ -6,18 +6,18 @@ import { BOUNDS } from "../../state/prune.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { pruneWatcher } from "./prune-watch.ts";
 
-test("old operations go, but not one that a record of undo names, and none while a record can't be read", async () => {
+test("prunes old operations, except one that an undo record references, and none while a record is unreadable", async () => {
   const [host, state, paths] = [fakeHost(), memoryState(), nodePaths()];
-  const [named = "", needless = ""] = Array.from({ length: BOUNDS.operations.newest + 2 }, () => {
-    const begun = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-    return begun.ok ? state.operations.end(begun.value.id, { phase: "failed" }, 1).id : "";
+  const [referenced = "", unreferenced = ""] = Array.from({ length: BOUNDS.operations.newest + 2 }, () => {
+    const started = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
+    return started.ok ? state.operations.end(started.value.id, { phase: "failed" }, 1).id : "";
   });
   const { round } = pruneWatcher({ host, state, paths, say: () => undefined });
   const kept = async (record: string): Promise<readonly boolean[]> => {
-    host.put(recordPath(paths.stateDir, named), record);
+    host.put(recordPath(paths.stateDir, referenced), record);
     await round();
-    return [named, needless].map((id) => state.operations.get(id) !== undefined);
+    return [referenced, unreferenced].map((id) => state.operations.get(id) !== undefined);
   };
   expect(await kept("{")).toEqual([true, true]);
-  expect(await kept(JSON.stringify({ operation: named, files: [] }))).toEqual([true, false]);
+  expect(await kept(JSON.stringify({ operation: referenced, files: [] }))).toEqual([true, false]);
 });

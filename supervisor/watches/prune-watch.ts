@@ -1,24 +1,24 @@
-/** Keeps events, audit and operations within their bounds (state/prune.ts). */
+/** Prunes old events, audit entries and operations to their limits (state/prune.ts). */
 import { readRecords } from "../../apply/undo/undo.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import { type Watcher, type WatchPorts, watcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 3_600_000;
-/** While more is to go. */
-const AGAIN_MS = 1_000;
-/** A boot has better things to do, and its clock may be wrong yet. */
-const BOOT_MS = 600_000;
+/** The poll interval while there is more to remove. */
+const BACKLOG_POLL_MS = 1_000;
+/** Pruning waits after a boot, because the machine is busy and its clock may still be wrong. */
+const BOOT_DELAY_MS = 600_000;
 
 export function pruneWatcher(ports: Omit<WatchPorts<"prune">, "memoryPath"> & { readonly paths: Paths }): Watcher {
   const { host, state, paths } = ports;
   let removed = 0;
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     removed = 0;
     const records = await readRecords(host, paths.stateDir);
-    // Which operations are still needed can't be known then; status tells of it.
+    // Without the undo records it is unknown which operations are still needed. The status reports that error.
     if (!records.ok) return;
     removed = state.prune({ nowMs: host.clock.nowMs(), named: records.value.map(({ operation }) => operation) });
   }
-  const pollMs = (): number => (removed > 0 ? AGAIN_MS : POLL_MS);
-  return watcher(ports, { look, pollMs, bootMs: BOOT_MS, failure: "old entries can't be removed" });
+  const pollMs = (): number => (removed > 0 ? BACKLOG_POLL_MS : POLL_MS);
+  return watcher(ports, { look: poll, pollMs, bootMs: BOOT_DELAY_MS, failure: "old entries can't be removed" });
 }

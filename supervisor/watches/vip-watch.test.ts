@@ -24,7 +24,7 @@ const links = JSON.stringify([
   },
 ]);
 
-/** A link with keepalived on it, as far as this node sees it. */
+/** Fakes this node's view of a network link on which keepalived runs. */
 function machine() {
   const link = { isHere: false, others: [other] as string[] };
   const host = fakeHost({
@@ -47,7 +47,7 @@ function machine() {
   return { host, show };
 }
 
-async function watched(host: ReturnType<typeof fakeHost>, plan: Timeline) {
+async function runWatch(host: ReturnType<typeof fakeHost>, plan: Timeline) {
   const state = memoryState();
   const ending = new AbortController();
   const say = (line: string): void => {
@@ -60,10 +60,10 @@ async function watched(host: ReturnType<typeof fakeHost>, plan: Timeline) {
   return { watcher, kinds: state.events.last().map(({ kind }) => kind) };
 }
 
-test("a second holder is found within a minute, is in status, and its end is said", async () => {
+test("detects a second holder within a minute, shows it in the status, and reports when it is gone", async () => {
   const { host, show } = machine();
   let contested: unknown;
-  const { watcher, kinds } = await watched(host, [
+  const { watcher, kinds } = await runWatch(host, [
     [10, () => show({ isHere: true, others: [] })],
     [60, () => show({ others: [other] })],
     [140, () => (contested = JSON.parse(host.text("/run/corium/vip.json") ?? "{}"))],
@@ -75,9 +75,9 @@ test("a second holder is found within a minute, is in status, and its end is sai
   expect(await readHa(host, document, watcher.memory())).toEqual({ vip, holder: true, others: [], state: "held" });
 });
 
-test("a failover shows who has it, and what was known of the time before is not told of now", async () => {
+test("reports the current holder after a failover, without outdated details", async () => {
   const { host, show } = machine();
-  const { watcher } = await watched(host, [[30, () => undefined]]);
+  const { watcher } = await runWatch(host, [[30, () => undefined]]);
   expect(await readHa(host, document, watcher.memory())).toEqual({
     vip,
     holder: false,
@@ -89,15 +89,15 @@ test("a failover shows who has it, and what was known of the time before is not 
   expect(await readHa(host, makeDocument(), watcher.memory())).toBeUndefined();
 });
 
-test("an hour of calm is sixty questions to the link, and two reads each three seconds", async () => {
+test("probes the link about once a minute while nothing changes", async () => {
   const { host } = machine();
-  await watched(host, [[3_600, () => undefined]]);
-  const asked = host.calls.filter((call) => call.startsWith("exec arping")).length;
-  expect(asked).toBeGreaterThan(50);
-  expect(asked).toBeLessThanOrEqual(64);
+  await runWatch(host, [[3_600, () => undefined]]);
+  const probeCount = host.calls.filter((call) => call.startsWith("exec arping")).length;
+  expect(probeCount).toBeGreaterThan(50);
+  expect(probeCount).toBeLessThanOrEqual(64);
 });
 
-test("a second holder that goes leaves its clients behind: the one that stays calls them, once", async () => {
+test("sends one gratuitous ARP when a second holder disappears", async () => {
   const { host, show } = machine();
   const arping = host.programs.get("arping");
   let calls = 0;
@@ -106,7 +106,7 @@ test("a second holder that goes leaves its clients behind: the one that stays ca
     return arping?.(request, fake) ?? "";
   });
   show({ isHere: true });
-  await watched(host, [
+  await runWatch(host, [
     [60_000, () => (expect(calls).toBe(0), show({ others: [] }))],
     [300_000, () => undefined],
   ]);

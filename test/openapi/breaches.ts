@@ -1,4 +1,7 @@
-/** Holds an answer to api/openapi.json, read as a stranger's program would: status, headers, media type and body. */
+/**
+ * Validates a response against api/openapi.json the way a third-party client would read it: status, headers, media type
+ * and body.
+ */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Ajv2020 } from "ajv/dist/2020.js";
@@ -10,7 +13,7 @@ export interface Answered {
   readonly text: string;
 }
 
-interface Described {
+interface ResponseDescription {
   readonly $ref?: string;
   readonly headers?: Readonly<Record<string, unknown>>;
   readonly content?: Readonly<Record<string, { readonly schema: object }>>;
@@ -18,26 +21,32 @@ interface Described {
 
 export interface Operation {
   readonly operationId: string;
-  readonly responses: Readonly<Record<string, Described>>;
+  readonly responses: Readonly<Record<string, ResponseDescription>>;
 }
 
-interface Page {
+interface OpenApiDocument {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
   readonly components: {
     readonly headers: Readonly<Record<string, { readonly required?: boolean }>>;
-    readonly responses: Readonly<Record<string, Described>>;
+    readonly responses: Readonly<Record<string, ResponseDescription>>;
     readonly schemas: object;
   };
 }
 
-/** The page lets objects have more fields, for later releases. This release must send none that it does not describe. */
-function closed(key: string, value: unknown): unknown {
+/**
+ * The OpenAPI document allows extra fields for future releases, but this release must not send any that it does not
+ * describe.
+ */
+function forbidExtraFields(key: string, value: unknown): unknown {
   if (key === "$ref" && typeof value === "string") return value.replace("#/components/schemas/", "page#/$defs/");
   const isShape = typeof value === "object" && value !== null && "properties" in value && "type" in value;
   return isShape ? { additionalProperties: false, ...value } : value;
 }
 
-export const page = JSON.parse(readFileSync(join(import.meta.dir, "../../api/openapi.json"), "utf8"), closed) as Page;
+export const page = JSON.parse(
+  readFileSync(join(import.meta.dir, "../../api/openapi.json"), "utf8"),
+  forbidExtraFields,
+) as OpenApiDocument;
 
 const ajv = new Ajv2020({ allowUnionTypes: true, validateSchema: false, inlineRefs: false });
 ajv.addSchema({ $id: "page", $defs: page.components.schemas });
@@ -49,14 +58,14 @@ export function operationAt(method: string, target: string): Operation | undefin
   return methods?.[method.toLowerCase()];
 }
 
-function headerBreaches({ headers: described = {} }: Described, headers: Headers): readonly string[] {
+function headerViolations({ headers: described = {} }: ResponseDescription, headers: Headers): readonly string[] {
   return Object.entries(page.components.headers).flatMap(([name, { required }]) => {
     if (headers.has(name)) return name in described ? [] : [`the header ${name} is not described`];
     return required === true && name in described ? [`the header ${name} is missing`] : [];
   });
 }
 
-function bodyBreaches({ content }: Described, { headers, text }: Answered): readonly string[] {
+function bodyViolations({ content }: ResponseDescription, { headers, text }: Answered): readonly string[] {
   if (content === undefined) return text === "" ? [] : ["a body is not described"];
   const type = headers.get("content-type") ?? "";
   const schema = content[type]?.schema;
@@ -68,27 +77,33 @@ function bodyBreaches({ content }: Described, { headers, text }: Answered): read
   );
 }
 
-/** Empty where the answer is as the page says, or the page has no such route. */
-export function breachesOf(method: string, target: string, answer: Answered): readonly string[] {
+/**
+ * Returns how a response differs from api/openapi.json. The list is empty if it conforms, or if the route is not
+ * described.
+ */
+export function breachesOf(method: string, target: string, response: Answered): readonly string[] {
   const operation = operationAt(method, target);
   if (operation === undefined) return [];
-  const listed = operation.responses[answer.status];
+  const listed = operation.responses[response.status];
   const described =
     listed?.$ref === undefined ? listed : page.components.responses[listed.$ref.split("/").at(-1) ?? ""];
-  const breaches =
+  const violations =
     described === undefined
       ? ["this status is not described"]
-      : [...headerBreaches(described, answer.headers), ...bodyBreaches(described, answer)];
-  return breaches.map((breach) => `api/openapi.json, ${operation.operationId} ${answer.status}: ${breach}`);
+      : [...headerViolations(described, response.headers), ...bodyViolations(described, response)];
+  return violations.map((violation) => `api/openapi.json, ${operation.operationId} ${response.status}: ${violation}`);
 }
 
-/** For a server, where a throw would reach no test. A stream is left to its reader: of it only status and headers are looked at. */
+/**
+ * Wraps a server's handler to collect OpenAPI violations, because an exception there would not reach the test. For a
+ * stream, only the status and headers are checked.
+ */
 export const noteBreaches =
-  (handle: Handle, breaches: string[]): Handle =>
+  (handle: Handle, violations: string[]): Handle =>
   async (request, wire) => {
     const response = await handle(request, wire);
     const { status, headers, body } = response;
     const text = typeof body === "string" && headers["content-type"] === "application/json" ? body : "";
-    breaches.push(...breachesOf(request.method, request.path, { status, headers: new Headers(headers), text }));
+    violations.push(...breachesOf(request.method, request.path, { status, headers: new Headers(headers), text }));
     return response;
   };

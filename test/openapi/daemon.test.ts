@@ -1,4 +1,7 @@
-/** The compiled `corium serve` as a stranger meets it: its answers against its page, and the client of docs/api.md. */
+/**
+ * Tests the compiled `corium serve` as a third-party client sees it: its responses against its OpenAPI document, and
+ * the example client in docs/api.md.
+ */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { symlinkSync } from "node:fs";
 import { hostname } from "node:os";
@@ -11,7 +14,7 @@ import { readGuide, root } from "../support/guides.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { type Answered, breachesOf } from "./breaches.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const program = daemonProgram();
@@ -37,30 +40,30 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => program.dispose());
 
-async function ask(method: string, path: string, more: RequestInit = {}): Promise<Answered> {
+async function request(method: string, path: string, more: RequestInit = {}): Promise<Answered> {
   const response = await fetch(`http://localhost${path}`, {
     unix: join(daemon.stateDir, "run/api.sock"),
     method,
     ...more,
   });
-  const answer = { status: response.status, headers: response.headers, text: await response.text() };
-  expect(breachesOf(method, path, answer)).toEqual([]);
-  return answer;
+  const recorded = { status: response.status, headers: response.headers, text: await response.text() };
+  expect(breachesOf(method, path, recorded)).toEqual([]);
+  return recorded;
 }
 
-test("its page is the committed one, with its release", async () => {
-  const { text } = await ask("GET", "/v1/openapi.json");
+test("serves the committed OpenAPI document with its own version", async () => {
+  const { text } = await request("GET", "/v1/openapi.json");
   expect(JSON.parse(text)).toEqual({ ...committed, info: { ...committed.info, version: "1.2.3" } });
 });
 
-test("what it answers to each GET is as the page says", async () => {
-  const done: string[] = [];
+test("every GET response matches the OpenAPI document", async () => {
+  const succeeded: string[] = [];
   for (const { id, path } of ROUTES.filter(({ method }) => method === "GET")) {
-    const { status, text } = await ask("GET", path.replaceAll(/:\w+/g, "none"));
-    if (status === 200 && text !== "") done.push(id);
+    const { status, text } = await request("GET", path.replaceAll(/:\w+/g, "none"));
+    if (status === 200 && text !== "") succeeded.push(id);
   }
-  // The others need k0s, systemd or an installed disk, and refuse here.
-  expect(done).toContainValues([
+  // The other routes need k0s, systemd or an installed disk, so they return errors here.
+  expect(succeeded).toContainValues([
     "getHealth",
     "getNode",
     "getConfig",
@@ -68,13 +71,13 @@ test("what it answers to each GET is as the page says", async () => {
     "getMetrics",
     "listOperations",
   ]);
-  expect(done).toContainValues(["listEvents", "listAudit", "listServices", "getTime", "getCaNonce"]);
+  expect(succeeded).toContainValues(["listEvents", "listAudit", "listServices", "getTime", "getCaNonce"]);
 });
 
-test("so are a plan, a 304 and its refusals", async () => {
+test("a plan, a 304 and the error responses match the OpenAPI document", async () => {
   const plan = async (body: string, headers: Record<string, string> = {}): Promise<number> => {
     const sent = { body, headers: { "content-type": "application/json", ...headers } };
-    return (await ask("POST", "/v1/config?dryRun=true", sent)).status;
+    return (await request("POST", "/v1/config?dryRun=true", sent)).status;
   };
   const same = JSON.stringify({ document: "role: single\n" });
   expect(await plan(same)).toBe(200);
@@ -82,11 +85,11 @@ test("so are a plan, a 304 and its refusals", async () => {
   expect(await plan(JSON.stringify({ document: "role: single\ncluster: { name: other }\n" }))).toBe(409);
   expect(await plan(same, { "if-match": '"other"' })).toBe(412);
   expect(await plan(same, { "content-type": "text/plain" })).toBe(415);
-  expect((await ask("GET", `/v1/health?x=${"y".repeat(20_000)}`)).status).toBe(414);
-  expect((await ask("GET", "/v1/health", { headers: { x: "y".repeat(20_000) } })).status).toBe(431);
-  const etag = (await ask("GET", "/v1/config")).headers.get("etag") ?? "";
-  const held = await ask("GET", "/v1/config", { headers: { "if-none-match": etag } });
-  expect([held.status, held.headers.get("content-length")]).toEqual([304, null]);
+  expect((await request("GET", `/v1/health?x=${"y".repeat(20_000)}`)).status).toBe(414);
+  expect((await request("GET", "/v1/health", { headers: { x: "y".repeat(20_000) } })).status).toBe(431);
+  const etag = (await request("GET", "/v1/config")).headers.get("etag") ?? "";
+  const notModified = await request("GET", "/v1/config", { headers: { "if-none-match": etag } });
+  expect([notModified.status, notModified.headers.get("content-length")]).toEqual([304, null]);
 });
 
 async function bun(...argv: readonly string[]): Promise<{ readonly status: number; readonly said: string }> {
@@ -97,17 +100,17 @@ async function bun(...argv: readonly string[]): Promise<{ readonly status: numbe
 
 test("the client of docs/api.md is generated, compiles, and reads the status over TLS", async () => {
   const [steps, client] = await readGuide("docs/api.md");
-  const typed = (start: string): readonly string[] =>
+  const guideCommands = (start: string): readonly string[] =>
     (steps?.text.split("\n") ?? []).filter((line) => line.startsWith(start)).map((line) => line.slice(start.length));
-  for (const line of typed("cctl ")) await cctl(line);
+  for (const line of guideCommands("cctl ")) await cctl(line);
   for (const name of ["client.crt", "client.key", "nodes/node1.crt"]) {
     await Bun.write(join(folder, "monitor", name), operator.text(`monitor/${name}`) ?? "");
   }
-  // Instead of `bun add`: the packages of bun.lock.
+  // This replaces `bun add` with the packages from bun.lock.
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
-  await Bun.write(join(folder, "api/openapi.json"), (await ask("GET", "/v1/openapi.json")).text);
-  const [generator = "", ...given] = typed("bun x ").join().split(" ");
-  expect(await bun(`node_modules/.bin/${generator}`, ...given)).toMatchObject({ status: 0 });
+  await Bun.write(join(folder, "api/openapi.json"), (await request("GET", "/v1/openapi.json")).text);
+  const [generator = "", ...args] = guideCommands("bun x ").join().split(" ");
+  expect(await bun(`node_modules/.bin/${generator}`, ...args)).toMatchObject({ status: 0 });
 
   const { compilerOptions } = (await Bun.file(join(root, "tsconfig.json")).json()) as { compilerOptions: object };
   await Bun.write(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));

@@ -1,15 +1,15 @@
-/** `bun test/openapi/generate.ts [--check]`: makes api/openapi.json, or says whether it is what would be made. */
+/** `bun test/openapi/generate.ts [--check]` writes api/openapi.json, or checks that it is up to date. */
 import { join } from "node:path";
 import { DESCRIBED, openApi } from "./page.ts";
 import { wireTypes } from "./types.ts";
 
 const path = join(import.meta.dir, "../../api/openapi.json");
-const made = JSON.stringify(openApi(DESCRIBED, wireTypes()));
+const generated = JSON.stringify(openApi(DESCRIBED, wireTypes()));
 
-// On one line it comes back with as much on each line as fits.
+// Given single-line input, the formatter fits as much on each line as it can.
 const formatted = Bun.spawnSync([process.execPath, "fmt", `--stdin-filepath=${path}`], {
   cwd: join(path, "../.."),
-  stdin: Buffer.from(made),
+  stdin: Buffer.from(generated),
   stderr: "inherit",
 });
 if (!formatted.success) throw new Error("bun fmt did not take the page");

@@ -1,4 +1,4 @@
-/** The page and the check of answers against it are each shown a fault that they must find. */
+/** Gives the OpenAPI generator and the response validator faults that they must detect. */
 import { describe, expect, test } from "bun:test";
 import { json } from "../../supervisor/server/problem.ts";
 import type { Route } from "../../supervisor/server/route.ts";
@@ -7,8 +7,8 @@ import { DESCRIBED, type Described, openApi } from "./page.ts";
 
 const time = { method: "GET", path: "/v1/time", role: "readonly", summary: "" } as const;
 
-describe("routes and their answers", () => {
-  test("each route is in the page under an id of its own, with a type for what it answers", () => {
+describe("the OpenAPI document", () => {
+  test("lists each route with a unique ID and a typed response", () => {
     const ids = DESCRIBED.map(({ method, path }) => operationAt(method, path)?.operationId);
     expect(ids).toEqual(DESCRIBED.map(({ id }) => id));
     expect(new Set(ids).size).toBe(DESCRIBED.length);
@@ -19,7 +19,7 @@ describe("routes and their answers", () => {
     }
   });
 
-  test("no page is made of a route without id or answer, of an id twice, or of an answer without route", () => {
+  test("cannot be built with a missing or duplicate route ID, a route without a response type, or an unused response type", () => {
     const types = { answers: { getTime: { properties: { 200: { type: "object" } } } }, schemas: {} };
     const route: Described = { ...time, id: "getTime" };
     expect(openApi([route], types)).toHaveProperty(["paths", "/v1/time", "get", "operationId"], "getTime");
@@ -30,7 +30,7 @@ describe("routes and their answers", () => {
   });
 });
 
-/** For `bun check`, which fails where one of these is no error. */
+/** Compile-time cases for `bun check`, which fails if a route that is expected to be a type error compiles. */
 export const REFUSED_BY_THE_COMPILER: readonly Route[] = [
   { ...time, id: "getTime", run: () => json(200, { now: "", synchronized: true }) },
   // @ts-expect-error -- a field is missing
@@ -41,33 +41,33 @@ export const REFUSED_BY_THE_COMPILER: readonly Route[] = [
   { ...time, run: () => json(200, { now: "", synchronized: true }) },
 ];
 
-describe("an answer is held to the page", () => {
+describe("response validation", () => {
   const usual = { "content-type": "application/json", "corium-version": "1.2.3" };
   const now = '{"now":"2026-01-01T00:00:00Z","synchronized":true}';
-  const found = (path: string, status: number, text: string, headers: Record<string, string> = usual): string =>
+  const violations = (path: string, status: number, text: string, headers: Record<string, string> = usual): string =>
     breachesOf("GET", path, { status, headers: new Headers(headers), text }).join();
 
-  test("its fields", () => {
-    expect(found("/v1/time", 200, now)).toBe("");
-    expect(found("/v1/time", 200, '{"now":""}')).toContain("required property 'synchronized'");
-    expect(found("/v1/time", 200, now.replace("true", '"yes"'))).toContain("must be boolean");
-    expect(found("/v1/time", 200, now.replace("{", '{"zone":"UTC",'))).toContain("additional properties");
-    expect(found("/v1/time", 409, "{}")).toContain("required property 'error'");
+  test("checks the fields", () => {
+    expect(violations("/v1/time", 200, now)).toBe("");
+    expect(violations("/v1/time", 200, '{"now":""}')).toContain("required property 'synchronized'");
+    expect(violations("/v1/time", 200, now.replace("true", '"yes"'))).toContain("must be boolean");
+    expect(violations("/v1/time", 200, now.replace("{", '{"zone":"UTC",'))).toContain("additional properties");
+    expect(violations("/v1/time", 409, "{}")).toContain("required property 'error'");
   });
 
-  test("its status and headers", () => {
-    expect(found("/v1/time", 404, '{"error":""}')).toContain("status is not described");
-    expect(found("/v1/time", 200, now, { ...usual, etag: '"1"' })).toContain("ETag is not described");
-    expect(found("/v1/time", 405, '{"error":""}')).toContain("Allow is missing");
-    expect(found("/v1/time", 200, now, { ...usual, "content-type": "text/html" })).toContain(
+  test("checks the status and headers", () => {
+    expect(violations("/v1/time", 404, '{"error":""}')).toContain("status is not described");
+    expect(violations("/v1/time", 200, now, { ...usual, etag: '"1"' })).toContain("ETag is not described");
+    expect(violations("/v1/time", 405, '{"error":""}')).toContain("Allow is missing");
+    expect(violations("/v1/time", 200, now, { ...usual, "content-type": "text/html" })).toContain(
       "text/html is not described",
     );
   });
 
-  test("each line of a stream", () => {
+  test("checks each line of a stream", () => {
     const lines = { ...usual, "content-type": "application/x-ndjson" };
     const line = '{"at":"","unit":"","message":""}\n';
-    expect(found("/v1/logs?lines=2", 200, line + line, lines)).toBe("");
-    expect(found("/v1/logs?lines=2", 200, `${line}{"at":""}\n`, lines)).toContain("required property 'unit'");
+    expect(violations("/v1/logs?lines=2", 200, line + line, lines)).toBe("");
+    expect(violations("/v1/logs?lines=2", 200, `${line}{"at":""}\n`, lines)).toContain("required property 'unit'");
   });
 });

@@ -1,4 +1,7 @@
-/** The OpenAPI page, made from the table of routes and the types of their answers: what it says is what is enforced. */
+/**
+ * Builds the OpenAPI document from the route table and the response types, so that it describes exactly what the server
+ * enforces.
+ */
 import { z } from "zod";
 import { hasDryRun } from "../../supervisor/server/dry-run.ts";
 import { LIMITS } from "../../supervisor/server/listener.ts";
@@ -10,7 +13,7 @@ import { API_PORT } from "../../api/wire.ts";
 import { GREETING_BYTES, GREETING_PATH, sealedSchema } from "../../supervisor/restore/greeting.ts";
 import type { Schema, WireTypes } from "./types.ts";
 
-/** Without a role it needs no certificate. */
+/** A route as the OpenAPI document describes it. A route without a role needs no client certificate. */
 export type Described = RouteFacts & { readonly role?: (Route | SenderRoute)["role"] };
 
 export const DESCRIBED: readonly Described[] = [
@@ -33,7 +36,7 @@ export const DESCRIBED: readonly Described[] = [
   },
 ];
 
-const REFUSALS = {
+const ERROR_RESPONSES = {
   400: ["BadRequest", "a parameter, a header or the body is wrong; nothing was changed"],
   401: ["Unauthorized", "no certificate, or one that is of another CA, has ended or is revoked"],
   403: ["Forbidden", "the role is too low, or api.allowFrom or api.listen keeps the caller out"],
@@ -49,9 +52,9 @@ const REFUSALS = {
   503: ["Unavailable", "the state database, systemd or k0s does not answer, and may later"],
 } as const;
 
-function usualRefusals({ method, body }: Described): readonly (keyof typeof REFUSALS)[] {
-  const ofBody = body !== undefined ? ([408, 413, 415] as const) : method === "GET" ? [] : ([408, 413] as const);
-  return [400, 401, 403, 405, 409, 414, 429, 431, 500, 503, ...ofBody];
+function commonErrorStatuses({ method, body }: Described): readonly (keyof typeof ERROR_RESPONSES)[] {
+  const bodyErrors = body !== undefined ? ([408, 413, 415] as const) : method === "GET" ? [] : ([408, 413] as const);
+  return [400, 401, 403, 405, 409, 414, 429, 431, 500, 503, ...bodyErrors];
 }
 
 const TEXT = { type: "string" };
@@ -75,7 +78,7 @@ const ref = (kind: string, name: string): object => ({ $ref: `#/components/${kin
 const headers = (...more: readonly (keyof typeof HEADERS)[]): object =>
   Object.fromEntries(["Corium-Version", ...more].map((name) => [name, ref("headers", name)]));
 
-const refusal = (status: string, description: string): object => ({
+const errorResponse = (status: string, description: string): object => ({
   description,
   headers: status === "405" ? headers("Allow") : status === "429" ? headers("Retry-After") : headers(),
   content: { "application/json": { schema: ref("schemas", "ErrorBody") } },
@@ -85,11 +88,15 @@ export function openApi(routes: readonly Described[], { answers, schemas }: Wire
   const paths: Record<string, Record<string, object>> = {};
   const ids = new Set<string>();
   for (const route of routes) {
-    const answer = answers[route.id];
-    if (answer === undefined) throw new Error(`${route.method} ${route.path}: its id is no row of api/answers.ts`);
+    const responseSchema = answers[route.id];
+    if (responseSchema === undefined)
+      throw new Error(`${route.method} ${route.path}: its id is no row of api/answers.ts`);
     if (ids.has(route.id)) throw new Error(`${route.method} ${route.path}: another route has the id ${route.id}`);
     ids.add(route.id);
-    (paths[route.path.replaceAll(/:(\w+)/g, "{$1}")] ??= {})[route.method.toLowerCase()] = operationOf(route, answer);
+    (paths[route.path.replaceAll(/:(\w+)/g, "{$1}")] ??= {})[route.method.toLowerCase()] = buildOperation(
+      route,
+      responseSchema,
+    );
   }
   const unused = Object.keys(answers).filter((id) => !ids.has(id));
   if (unused.length > 0) throw new Error(`api/answers.ts: no route has the id ${unused.join(", ")}`);
@@ -97,7 +104,7 @@ export function openApi(routes: readonly Described[], { answers, schemas }: Wire
     openapi: "3.1.0",
     info: {
       title: "Corium",
-      // A node puts its release here.
+      // A node replaces this with its own release version.
       version: "v1",
       description: `TLS 1.3 on port ${API_PORT} with client certificates of the operator CA, or the root-only socket /run/corium/api.sock. Answers gain fields and values from release to release, and lose none. A request with dryRun=true never acts: an operation whose x-corium-dry-run is false refuses it with 400. Times are ISO 8601 in UTC; a field that ends in Ms counts milliseconds.`,
       license: { name: "MIT", identifier: "MIT" },
@@ -124,35 +131,40 @@ export function openApi(routes: readonly Described[], { answers, schemas }: Wire
         ]),
       ),
       responses: Object.fromEntries(
-        Object.entries(REFUSALS).map(([status, [name, description]]) => [name, refusal(status, description)]),
+        Object.entries(ERROR_RESPONSES).map(([status, [name, description]]) => [
+          name,
+          errorResponse(status, description),
+        ]),
       ),
       schemas,
     },
   };
 }
 
-function operationOf(route: Described, answer: Schema): object {
-  const parameters = parametersOf(route);
+function buildOperation(route: Described, responseSchema: Schema): object {
+  const parameters = buildParameters(route);
   return {
     operationId: route.id,
     summary: route.summary,
-    description: answer.description,
+    description: responseSchema.description,
     "x-corium-role": route.role,
     "x-corium-dry-run": route.method === "GET" ? undefined : hasDryRun(route),
     security: route.role === undefined ? [] : route.role === "sender" ? [{ sender: [] }] : undefined,
     parameters: parameters.length === 0 ? undefined : parameters,
-    requestBody: bodyOf(route),
+    requestBody: buildRequestBody(route),
     responses: {
-      ...successesOf(route, answer),
-      ...Object.fromEntries(usualRefusals(route).map((status) => [status, ref("responses", REFUSALS[status][0])])),
+      ...buildSuccessResponses(route, responseSchema),
       ...Object.fromEntries(
-        Object.entries(route.refuses ?? {}).map(([status, what]) => [status, refusal(status, what)]),
+        commonErrorStatuses(route).map((status) => [status, ref("responses", ERROR_RESPONSES[status][0])]),
+      ),
+      ...Object.fromEntries(
+        Object.entries(route.refuses ?? {}).map(([status, what]) => [status, errorResponse(status, what)]),
       ),
     },
   };
 }
 
-function parametersOf({ id, method, path, query = [], hasEtag }: Described): readonly object[] {
+function buildParameters({ id, method, path, query = [], hasEtag }: Described): readonly object[] {
   const conditions = method === "GET" ? ["If-None-Match"] : ["If-Match", "If-None-Match"];
   return [
     ...[...path.matchAll(/:(\w+)/g)].map(([, name]) => ({ name, in: "path", required: true, schema: TEXT })),
@@ -168,7 +180,7 @@ function parametersOf({ id, method, path, query = [], hasEtag }: Described): rea
   ];
 }
 
-function bodyOf({ body, bytes }: Described): object | undefined {
+function buildRequestBody({ body, bytes }: Described): object | undefined {
   if (bytes !== undefined) {
     return { required: true, description: bytes, content: { "application/octet-stream": { schema: BYTES } } };
   }
@@ -181,20 +193,20 @@ function bodyOf({ body, bytes }: Described): object | undefined {
   };
 }
 
-/** The forms of `Answers` that are no status. */
-const MEDIA: Readonly<Record<string, string>> = {
+/** Maps the keys in `Answers` that are not status codes to their media type. */
+const MEDIA_TYPES: Readonly<Record<string, string>> = {
   lines: "application/x-ndjson",
   bytes: "application/octet-stream",
   text: METRICS_TYPE,
 };
 
-function successesOf({ method, hasEtag }: Described, { properties: forms = {} }: Schema): object {
+function buildSuccessResponses({ method, hasEtag }: Described, { properties: forms = {} }: Schema): object {
   const responses: Record<string, { description: string; headers: object; content?: object }> = {};
   const sent = hasEtag === true ? headers("ETag") : headers();
   for (const [form, schema] of Object.entries(forms)) {
-    const status = form in MEDIA ? "200" : form;
+    const status = form in MEDIA_TYPES ? "200" : form;
     const done = "lines" in forms ? "done; as application/x-ndjson each line is one value of the schema" : "done";
-    const content = { [MEDIA[form] ?? "application/json"]: { schema: form === "bytes" ? BYTES : schema } };
+    const content = { [MEDIA_TYPES[form] ?? "application/json"]: { schema: form === "bytes" ? BYTES : schema } };
     responses[status] = {
       description: status === "202" ? "begun; it goes on after the answer" : done,
       headers: sent,

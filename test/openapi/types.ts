@@ -1,4 +1,4 @@
-/** The types of api/, with their doc comments, as JSON Schema. */
+/** Converts the types in api/, with their doc comments, to JSON Schema. */
 import { join } from "node:path";
 import { createFormatter, createParser, DEFAULT_CONFIG, SchemaGenerator } from "ts-json-schema-generator";
 import ts from "typescript";
@@ -12,9 +12,9 @@ export interface Schema {
 }
 
 export interface WireTypes {
-  /** The rows of `Answers`. */
+  /** The response schemas by route ID, from the `Answers` type. */
   readonly answers: Readonly<Record<string, Schema>>;
-  /** What they refer to, and `ErrorBody`. */
+  /** The named schemas that the responses reference, plus `ErrorBody`. */
   readonly schemas: Readonly<Record<string, Schema>>;
 }
 
@@ -22,30 +22,33 @@ const root = join(import.meta.dir, "../..");
 
 const { role, disks } = (bareDocumentSchema() as Schema).properties ?? {};
 
-/** The types of config/document.ts that go over the wire. They are inferred from zod, which says them itself. */
-const OF_DOCUMENT = { Role: role, DeviceRef: disks?.items?.properties?.["device"] };
+/**
+ * The types from config/document.ts that appear in responses. They are inferred from zod, so their schemas come from
+ * zod too.
+ */
+const DOCUMENT_TYPE_SCHEMAS = { Role: role, DeviceRef: disks?.items?.properties?.["device"] };
 
-/** Without libraries and the document's inferred types: with them it takes five times as long. */
-function program(): ts.Program {
+/** Leaves out libraries and the document's inferred types, which would make generation five times slower. */
+function createTypeScriptProgram(): ts.Program {
   const options = { types: [], lib: ["lib.es5.d.ts"], strict: true, module: ts.ModuleKind.Preserve };
   const host = ts.createCompilerHost(options);
-  const standIns = Object.keys(OF_DOCUMENT).map((name) => `export interface ${name} {}`);
+  const stubs = Object.keys(DOCUMENT_TYPE_SCHEMAS).map((name) => `export interface ${name} {}`);
   host.readFile = (file) => {
-    if (file === join(root, "config/document.ts")) return standIns.join("\n");
+    if (file === join(root, "config/document.ts")) return stubs.join("\n");
     return /\/node_modules\/(?!typescript\/)/.test(file) ? undefined : ts.sys.readFile(file);
   };
   return ts.createProgram([join(root, "api/answers.ts")], options, host);
 }
 
 export function wireTypes(): WireTypes {
-  // Answers gain fields, and a client must not refuse them for it.
+  // Responses gain fields over time, and clients must accept them.
   const config = { ...DEFAULT_CONFIG, additionalProperties: true };
-  const sources = program();
+  const sources = createTypeScriptProgram();
   const generator = new SchemaGenerator(sources, createParser(sources, config), createFormatter(config), config);
   const { definitions } = generator.createSchema(["Answers", "ErrorBody"]);
   const text = JSON.stringify(definitions).replaceAll("#/definitions/", "#/components/schemas/");
   const { Answers, ...named } = JSON.parse(text) as Record<string, Schema>;
-  Object.assign(named, OF_DOCUMENT);
+  Object.assign(named, DOCUMENT_TYPE_SCHEMAS);
   const schemas = Object.fromEntries(Object.entries(named).toSorted(([a], [b]) => (a < b ? -1 : 1)));
   return { answers: Answers?.properties ?? {}, schemas };
 }

@@ -19,13 +19,13 @@ current-context: k0s
 users: [{name: ${user}, user: {token: ${token}}}]
 `;
 
-interface Asked {
+interface K0sInvocation {
   argv: readonly string[];
   answer: ReturnType<FakeProgram> | undefined;
 }
 
-/** A stand-in for k0s: it prints a kubeconfig, or a join token, which is a gzipped kubeconfig in base64. */
-function k0s(asked: Asked): FakeProgram {
+/** A fake k0s that prints a kubeconfig, or a join token (a gzipped kubeconfig in base64). */
+function k0s(asked: K0sInvocation): FakeProgram {
   return ({ argv }) => {
     asked.argv = argv;
     if (asked.answer !== undefined) return asked.answer;
@@ -36,8 +36,11 @@ function k0s(asked: Asked): FakeProgram {
   };
 }
 
-async function node(text: string | undefined = CONTROLLER, addresses = {}): Promise<{ api: FakeApi; asked: Asked }> {
-  const asked: Asked = { argv: [], answer: undefined };
+async function createNode(
+  text: string | undefined = CONTROLLER,
+  addresses = {},
+): Promise<{ api: FakeApi; asked: K0sInvocation }> {
+  const asked: K0sInvocation = { argv: [], answer: undefined };
   const api = await fakeApi({ programs: { k0s: k0s(asked) } });
   if (text === "") return { api, asked };
   const document = api.state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
@@ -56,8 +59,8 @@ async function node(text: string | undefined = CONTROLLER, addresses = {}): Prom
   return { api, asked };
 }
 
-/** Wherever somebody could read it later. */
-const told = (api: FakeApi): string =>
+/** Returns everything that someone could read later: the audit log, the events and the host calls. */
+const recordedOutput = (api: FakeApi): string =>
   JSON.stringify([api.state.audit.last(), api.state.events.last(), api.fake.calls]);
 
 describe("GET /v1/kubeconfig", () => {
@@ -70,13 +73,13 @@ describe("GET /v1/kubeconfig", () => {
       "https://192.0.2.5:6443",
     ],
     ["an IPv6 address", "role: controller\n", { apiAddress: "2001:db8::5" }, "https://[2001:db8::5]:6443"],
-    ["what k0s says where nothing is known", "role: single\n", {}, "https://10.0.0.4:6443"],
-  ])("leads to %s", async (_, text, addresses, server) => {
-    const { api } = await node(text, addresses);
-    const answer = await api.call("GET", "/v1/kubeconfig");
-    expect([answer.status, answer.json["server"]]).toEqual([200, server]);
-    expect(String(answer.json["kubeconfig"]).replaceAll('"', "")).toContain(`server: ${server},`);
-    expect(answer.headers.get("cache-control")).toBe("no-store");
+    ["the address from k0s when no other is known", "role: single\n", {}, "https://10.0.0.4:6443"],
+  ])("points to %s", async (_, text, addresses, server) => {
+    const { api } = await createNode(text, addresses);
+    const response = await api.call("GET", "/v1/kubeconfig");
+    expect([response.status, response.json["server"]]).toEqual([200, server]);
+    expect(String(response.json["kubeconfig"]).replaceAll('"', "")).toContain(`server: ${server},`);
+    expect(response.headers.get("cache-control")).toBe("no-store");
   });
 
   test.each([
@@ -84,23 +87,23 @@ describe("GET /v1/kubeconfig", () => {
     ["192.0.2.9:7000", "https://192.0.2.9:7000"],
     ["https://192.0.2.9:443", "https://192.0.2.9"],
     ["2001:db8::9", "https://[2001:db8::9]:6443"],
-  ])("or where one wants, %s", async (server, shown) => {
-    const { api } = await node();
-    const answer = await api.call("GET", `/v1/kubeconfig?server=${encodeURIComponent(server)}`);
-    expect(answer.json["server"]).toBe(shown);
+  ])("points to the requested server %s", async (server, shown) => {
+    const { api } = await createNode();
+    const response = await api.call("GET", `/v1/kubeconfig?server=${encodeURIComponent(server)}`);
+    expect(response.json["server"]).toBe(shown);
   });
 
   test.each(["", "http://a", "a/b", "a b", "user@a", "a:b", "a:99999", "https://a?b", "$(id)"])(
-    "%j is nowhere, and k0s is not even asked",
+    "rejects the server %j without running k0s",
     async (server) => {
-      const { api, asked } = await node();
-      const answer = await api.call("GET", `/v1/kubeconfig?server=${encodeURIComponent(server)}`);
-      expect([answer.status, answer.json["reason"], asked.argv]).toEqual([400, "invalid-query", []]);
+      const { api, asked } = await createNode();
+      const response = await api.call("GET", `/v1/kubeconfig?server=${encodeURIComponent(server)}`);
+      expect([response.status, response.json["reason"], asked.argv]).toEqual([400, "invalid-query", []]);
     },
   );
 
-  test("an address that the certificate does not name is said, with the field that would have named it", async () => {
-    const { api } = await node();
+  test("warns about an address that the certificate lacks, and names the field that adds it", async () => {
+    const { api } = await createNode();
     const { certificate } = await mintServer({ hostname: "api.example.com", nowMs: Date.now(), random: realRandom });
     api.fake.put("/var/lib/k0s/pki/server.crt", certificate);
     const elsewhere = await api.call("GET", "/v1/kubeconfig?server=163.0.0.1");
@@ -109,73 +112,73 @@ describe("GET /v1/kubeconfig", () => {
     expect(named.json["warnings"]).toEqual([]);
   });
 
-  test("the audit knows who took it; nothing of it is written anywhere", async () => {
-    const { api } = await node();
+  test("audits who fetched it and never records its content", async () => {
+    const { api } = await createNode();
     await api.call("GET", "/v1/kubeconfig", { as: operator("admin") });
     expect(api.state.audit.last().at(-1)).toMatchObject({ route: "GET /v1/kubeconfig", requester: { name: "alice" } });
-    expect(told(api)).not.toContain(SECRET);
+    expect(recordedOutput(api)).not.toContain(SECRET);
   });
 });
 
 describe("POST /v1/join-token", () => {
   test.each(["worker", "controller"] as const)(
-    "a token for a %s, with its id in the audit and never itself",
+    "creates a token for a %s and audits its ID but not the token",
     async (role) => {
-      const { api, asked } = await node();
-      const answer = await api.call("POST", "/v1/join-token", { json: { role, expiry: "90m" } });
-      expect(answer.json).toMatchObject({ id: "ab12cd", role, server: "https://api.example.com:6443" });
+      const { api, asked } = await createNode();
+      const response = await api.call("POST", "/v1/join-token", { json: { role, expiry: "90m" } });
+      expect(response.json).toMatchObject({ id: "ab12cd", role, server: "https://api.example.com:6443" });
       expect(asked.argv).toEqual(["/usr/bin/k0s", "token", "create", "--role", role, "--expiry", "5400s"]);
-      expect(answer.headers.get("cache-control")).toBe("no-store");
+      expect(response.headers.get("cache-control")).toBe("no-store");
       expect(api.state.audit.last().at(-1)).toMatchObject({
         route: "POST /v1/join-token",
         outcome: `token ab12cd for a ${role}, 90m`,
       });
-      expect(told(api)).not.toContain(String(answer.json["token"]));
-      expect(told(api)).not.toContain(SECRET);
+      expect(recordedOutput(api)).not.toContain(String(response.json["token"]));
+      expect(recordedOutput(api)).not.toContain(SECRET);
     },
   );
 
-  test("with ha it names the shared address, not the controller that it was made on, and is a token all the same", async () => {
+  test("with HA, returns a valid token that points to the virtual IP instead of this controller", async () => {
     const ha = "ha: {enabled: true, virtualIP: 192.0.2.100/24, authPass: x}\n";
-    const { api, asked } = await node(`role: controller\ncluster: {endpoint: 192.0.2.100}\n${ha}`);
+    const { api, asked } = await createNode(`role: controller\ncluster: {endpoint: 192.0.2.100}\n${ha}`);
     for (const [role, user, port] of [
       ["worker", "kubelet-bootstrap", 6443],
       ["controller", "controller-bootstrap", 9443],
     ] as const) {
       const own = kubeconfig(`https://192.0.2.11:${port}`, user, `ab12cd.${SECRET}`);
       asked.answer = `${gzipSync(own).toString("base64")}\n`;
-      const answer = await api.call("POST", "/v1/join-token", { json: { role } });
-      expect(answer.json).toMatchObject({ id: "ab12cd", role, server: `https://192.0.2.100:${port}` });
-      const token = gunzipSync(Buffer.from(String(answer.json["token"]), "base64")).toString();
-      // Nothing else in it is another.
+      const response = await api.call("POST", "/v1/join-token", { json: { role } });
+      expect(response.json).toMatchObject({ id: "ab12cd", role, server: `https://192.0.2.100:${port}` });
+      const token = gunzipSync(Buffer.from(String(response.json["token"]), "base64")).toString();
+      // Only the server address differs.
       const shared = own.replace("192.0.2.11", "192.0.2.100");
       expect(parse(token)).toEqual(parse(shared));
     }
   });
 
   test.each(["25h", "0s", "59s", "", "1d", "-1h", "24h1s"])(
-    "expiry %j is refused before k0s is asked",
+    "rejects the expiry %j without running k0s",
     async (expiry) => {
-      const { api, asked } = await node();
-      const answer = await api.call("POST", "/v1/join-token", { json: { role: "worker", expiry } });
-      expect([answer.status, asked.argv]).toEqual([400, []]);
+      const { api, asked } = await createNode();
+      const response = await api.call("POST", "/v1/join-token", { json: { role: "worker", expiry } });
+      expect([response.status, asked.argv]).toEqual([400, []]);
     },
   );
 
-  test("without an expiry it ends in an hour; without a role, or with another, it is refused", async () => {
-    const { api, asked } = await node();
+  test("defaults the expiry to one hour, and rejects a missing or unknown role", async () => {
+    const { api, asked } = await createNode();
     expect((await api.call("POST", "/v1/join-token", { json: {} })).status).toBe(400);
     expect((await api.call("POST", "/v1/join-token", { json: { role: "admin" } })).status).toBe(400);
     await api.call("POST", "/v1/join-token", { json: { role: "worker" } });
     expect(asked.argv.at(-1)).toBe("3600s");
   });
 
-  test("a single-node cluster takes nobody: said so, and k0s's own refusal too", async () => {
-    const single = await node("role: single\n");
+  test("refuses on a single-node cluster, and passes on a refusal from k0s", async () => {
+    const single = await createNode("role: single\n");
     const refused = await single.api.call("POST", "/v1/join-token", { json: { role: "worker" } });
     expect([refused.status, refused.json["reason"], single.asked.argv]).toEqual([409, "not-joinable", []]);
     expect(refused.json["error"]).toContain("nothing can join");
-    const { api, asked } = await node();
+    const { api, asked } = await createNode();
     const stderr = "Error: refusing to create token: cannot join controller into current storage\n";
     asked.answer = { exitCode: 1, stderr };
     const kine = await api.call("POST", "/v1/join-token", { json: { role: "controller" } });
@@ -183,8 +186,8 @@ describe("POST /v1/join-token", () => {
     expect(kine.json["error"]).toContain("cannot join controller into current storage");
   });
 
-  test("k0s is down, or prints something else: 503, and what it printed stays here", async () => {
-    const { api, asked } = await node();
+  test("returns 503 when k0s is down or prints something unexpected, without leaking the output", async () => {
+    const { api, asked } = await createNode();
     asked.answer = { exitCode: 1, stderr: 'Error: status: can\'t get "status"\n' };
     expect((await api.call("POST", "/v1/join-token", { json: { role: "worker" } })).status).toBe(503);
     expect((await api.call("GET", "/v1/kubeconfig")).status).toBe(503);
@@ -194,27 +197,27 @@ describe("POST /v1/join-token", () => {
   });
 });
 
-describe("both", () => {
+describe("the kubeconfig and join token routes", () => {
   test.each([
     ["a worker", "role: worker", 409, "not-a-controller"],
-    ["a node that is nothing yet", "", 409, "not-in-service"],
-  ])("are for controllers, not for %s", async (_, text, status, reason) => {
-    const { api, asked } = await node(text);
+    ["a node that is not in service", "", 409, "not-in-service"],
+  ])("are refused on %s", async (_, text, status, reason) => {
+    const { api, asked } = await createNode(text);
     if (text !== "") {
       const document = { ...api.services.config.parse(CONTROLLER).document, role: "worker" } as never;
       Object.assign(api.services.config, { parse: () => ({ findings: [], document }) });
     }
-    for (const answer of [
+    for (const response of [
       await api.call("GET", "/v1/kubeconfig"),
       await api.call("POST", "/v1/join-token", { json: { role: "worker" } }),
     ]) {
-      expect([answer.status, answer.json["reason"]]).toEqual([status, reason]);
+      expect([response.status, response.json["reason"]]).toEqual([status, reason]);
     }
     expect(asked.argv).toEqual([]);
   });
 
-  test.each(["readonly", "operator"] as const)("are not for %s", async (role) => {
-    const { api, asked } = await node();
+  test.each(["readonly", "operator"] as const)("refuse the role %s", async (role) => {
+    const { api, asked } = await createNode();
     const as = operator(role);
     expect((await api.call("GET", "/v1/kubeconfig", { as })).status).toBe(403);
     expect((await api.call("POST", "/v1/join-token", { as, json: { role: "worker" } })).status).toBe(403);

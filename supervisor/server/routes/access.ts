@@ -1,4 +1,7 @@
-/** What lets others into the cluster. Each is told once, in the answer; the audit knows who got what. */
+/**
+ * Routes that issue cluster credentials. Each credential appears only in the response, and the audit log records who
+ * received what.
+ */
 import { z } from "zod";
 import { parseDuration } from "../../../config/duration.ts";
 import { readJoinToken } from "../../../config/token.ts";
@@ -14,8 +17,8 @@ import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
-const LONGEST_MS = 24 * 3_600_000;
-const SHORTEST_MS = 60_000;
+const MAX_TOKEN_LIFETIME_MS = 24 * 3_600_000;
+const MIN_TOKEN_LIFETIME_MS = 60_000;
 const DEFAULT_EXPIRY = "1h";
 
 const tokenSchema = z.strictObject({
@@ -25,7 +28,7 @@ const tokenSchema = z.strictObject({
     .optional()
     .meta({ description: `how long it lets anybody in: 1m to 24h, default ${DEFAULT_EXPIRY}` }),
 });
-type Body = z.output<typeof tokenSchema>;
+type JoinTokenRequest = z.output<typeof tokenSchema>;
 
 export const ACCESS_ROUTES: readonly Route[] = [
   {
@@ -41,7 +44,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
         description: "where it leads: host or host:port; default the cluster's endpoint",
       },
     ],
-    run: kubeconfig,
+    run: handleGetKubeconfig,
   },
   withBody({
     id: "createJoinToken",
@@ -51,56 +54,63 @@ export const ACCESS_ROUTES: readonly Route[] = [
     summary: "on a controller: a token with which a node joins the cluster",
     schema: tokenSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: joinToken,
+    run: handleCreateJoinToken,
   }),
 ];
 
-async function kubeconfig({ services, query, requester }: RouteContext): Promise<Reply<"getKubeconfig">> {
+async function handleGetKubeconfig({ services, query, requester }: RouteContext): Promise<Reply<"getKubeconfig">> {
   const { host, state } = services;
-  const given = query.get("server");
-  const wanted = given === null ? undefined : parseServer(given);
-  if (given !== null && wanted === undefined) {
+  const serverParam = query.get("server");
+  const requestedServer = serverParam === null ? undefined : parseServer(serverParam);
+  if (serverParam !== null && requestedServer === undefined) {
     return problem(400, "server is host, host:port or https://host:port", { reason: "invalid-query" });
   }
   const node = onController(services);
   if (!node.ok) return node.error;
   const read = await readKubeconfig(host);
   if (!read.ok) return problem(503, sentence(read.error), { reason: read.error.code });
-  const made = withServer(read.value, (own) => wanted ?? clusterServer(node.value, own));
-  if (!made.ok) return problem(503, sentence(made.error), { reason: made.error.code });
-  const { server } = made.value;
+  const rewritten = withServer(read.value, (k0sServer) => requestedServer ?? clusterServer(node.value, k0sServer));
+  if (!rewritten.ok) return problem(503, sentence(rewritten.error), { reason: rewritten.error.code });
+  const { server } = rewritten.value;
   const pem = await readServerCertificate(host);
-  const named = pem === undefined ? undefined : isNamedIn(pem, hostOf(server));
+  const sanCheck = pem === undefined ? undefined : isNamedIn(pem, hostOf(server));
   const atMs = host.clock.nowMs();
   state.audit.add({ atMs, requester, route: "GET /v1/kubeconfig", status: 200, outcome: "done" });
-  const answer: KubeconfigAnswer = {
-    kubeconfig: made.value.kubeconfig.reveal(),
+  const response: KubeconfigAnswer = {
+    kubeconfig: rewritten.value.kubeconfig.reveal(),
     server: formatServer(server),
-    warnings: named?.isNamed === false ? [unnamed(hostOf(server), named.names)] : [],
+    warnings: sanCheck?.isNamed === false ? [missingSanWarning(hostOf(server), sanCheck.names)] : [],
   };
-  return json(200, answer);
+  return json(200, response);
 }
 
-const unnamed = (host: string, names: string): string =>
+const missingSanWarning = (host: string, names: string): string =>
   `the API server's certificate does not name ${host}, so kubectl will refuse it; it names ${names}; cluster.subjectAltNames of each controller's document is where a name is added`;
 
-/** The address that stays when this node does not: endpoint or VIP; else the node's own, which k0s chose or was told. */
-function clusterServer({ document, baseline }: OnController, own: URL): URL {
+/**
+ * Prefers an address that outlives this node (the endpoint or the virtual IP). Falls back to the node's own address,
+ * which k0s chose or was configured with.
+ */
+function clusterServer({ document, baseline }: OnController, k0sServer: URL): URL {
   const host =
     document.cluster.endpoint ??
     virtualAddressOf(document.ha) ??
     overlayAddress(document) ??
     baseline.addresses.apiAddress;
   const server = host === undefined ? undefined : parseServer(host);
-  if (server === undefined) return own;
-  server.port = own.port;
+  if (server === undefined) return k0sServer;
+  server.port = k0sServer.port;
   return server;
 }
 
-async function joinToken({ services, body, note }: RouteContext<Body>): Promise<Reply<"createJoinToken">> {
+async function handleCreateJoinToken({
+  services,
+  body,
+  note,
+}: RouteContext<JoinTokenRequest>): Promise<Reply<"createJoinToken">> {
   const expiry = body.expiry ?? DEFAULT_EXPIRY;
   const lifetimeMs = parseDuration(expiry);
-  if (lifetimeMs === undefined || lifetimeMs < SHORTEST_MS || lifetimeMs > LONGEST_MS) {
+  if (lifetimeMs === undefined || lifetimeMs < MIN_TOKEN_LIFETIME_MS || lifetimeMs > MAX_TOKEN_LIFETIME_MS) {
     return problem(400, `expiry is a time from 1m to 24h, as 90m or 1h30m; it is ${JSON.stringify(expiry)}`, {
       reason: "invalid-body",
     });
@@ -120,25 +130,27 @@ async function joinToken({ services, body, note }: RouteContext<Body>): Promise<
   const { host } = services;
   const atMs = host.clock.nowMs();
   const created = await createToken(host, { role: body.role, lifetimeMs });
-  // With ha k0s names the controller that it was made on, which may be gone when it is used.
-  const made =
+  // With HA, k0s puts this controller's address in the token, but the controller may be gone when the token is used.
+  const rewritten =
     created.ok && document.ha.enabled
-      ? withJoinServer(created.value, (own) => clusterServer(node.value, own))
+      ? withJoinServer(created.value, (k0sServer) => clusterServer(node.value, k0sServer))
       : created;
-  if (!made.ok) {
-    return problem(made.error.code === NOT_JOINABLE ? 409 : 503, sentence(made.error), { reason: made.error.code });
+  if (!rewritten.ok) {
+    return problem(rewritten.error.code === NOT_JOINABLE ? 409 : 503, sentence(rewritten.error), {
+      reason: rewritten.error.code,
+    });
   }
-  const token = readJoinToken(made.value.reveal());
+  const token = readJoinToken(rewritten.value.reveal());
   if (token?.role !== body.role) {
     return problem(503, `k0s token create printed something that is no token for a ${body.role}`, { reason: "token" });
   }
   note(`token ${token.id} for a ${body.role}, ${expiry}`);
-  const answer: JoinTokenAnswer = {
-    token: made.value.reveal(),
+  const response: JoinTokenAnswer = {
+    token: rewritten.value.reveal(),
     id: token.id,
     role: body.role,
     server: token.server,
     expiresAt: new Date(atMs + lifetimeMs).toISOString(),
   };
-  return json(200, answer);
+  return json(200, response);
 }

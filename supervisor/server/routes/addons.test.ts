@@ -10,7 +10,7 @@ import { recordBaseline } from "../../../test/support/in-service.ts";
 setDefaultTimeout(120_000);
 
 const PATH = "/v1/addons/web/remove";
-const HELMS = { "meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "apps" };
+const HELM_ANNOTATIONS = { "meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "apps" };
 const LABELS = { "app.kubernetes.io/instance": "web" };
 const claim = (name: string, more: object) => ({
   metadata: { name, namespace: "apps", ...more },
@@ -18,7 +18,10 @@ const claim = (name: string, more: object) => ({
 });
 const RETAINED = { metadata: { name: "logs" }, spec: { persistentVolumeReclaimPolicy: "Retain" } };
 
-/** A single node with the add-ons web and db; the claims are the test's, and stay until it takes them away. */
+/**
+ * Creates a single node with the add-ons web and db. The test owns the volume claims, which exist until it removes
+ * them.
+ */
 async function controller(claims: object[] = [], isBroken = false) {
   const k0s = fakeK0s({ slowness: 0 });
   if (isBroken) k0s.charts.fails = () => "no matches for kind";
@@ -39,19 +42,19 @@ async function controller(claims: object[] = [], isBroken = false) {
   await host.systemd.start("k0scontroller.service");
   const plan = async () => (await call("POST", `${PATH}?dryRun=true`, { json: {} })).json;
   const remove = async () => {
-    const begun = await call("POST", PATH, { json: { confirmation: (await plan())["confirmation"] } });
-    expect(begun.status).toBe(202);
+    const response = await call("POST", PATH, { json: { confirmation: (await plan())["confirmation"] } });
+    expect(response.status).toBe(202);
     while (!state.operations.list().every(({ phase }) => isOver(phase))) await Bun.sleep(1);
     return state.operations.list()[0];
   };
   return { k0s, host, state, call, plan, remove };
 }
 
-test("the plan names the volumes of the release, and nothing is removed by another plan", async () => {
+test("lists the release's volumes in the plan, and removes nothing without that plan's confirmation", async () => {
   const claims = [
-    claim("data", { annotations: HELMS }),
-    claim("logs", { annotations: HELMS }),
-    claim("keep", { annotations: { ...HELMS, "helm.sh/resource-policy": "keep" } }),
+    claim("data", { annotations: HELM_ANNOTATIONS }),
+    claim("logs", { annotations: HELM_ANNOTATIONS }),
+    claim("keep", { annotations: { ...HELM_ANNOTATIONS, "helm.sh/resource-policy": "keep" } }),
     claim("set-0", { labels: LABELS }),
     claim("set-1", { labels: LABELS, ownerReferences: [{ kind: "StatefulSet" }] }),
     claim("elsewhere", { labels: LABELS, namespace: "shop" }),
@@ -66,21 +69,24 @@ test("the plan names the volumes of the release, and nothing is removed by anoth
     "volume claim apps/set-1 is deleted if its owner is, and its data is then LOST FOR GOOD",
   ]);
   expect((await call("POST", PATH, { json: { confirmation }, as: operator("operator") })).status).toBe(403);
-  claims.push(claim("late", { annotations: HELMS }));
+  claims.push(claim("late", { annotations: HELM_ANNOTATIONS }));
   for (const json of [{}, { confirmation }]) expect((await call("POST", PATH, { json })).status).toBe(409);
   expect((await call("POST", "/v1/addons/wbe/remove", { json: {} })).json["error"]).toContain("web, db");
   expect(k0s.charts.objects.get("web")).not.toHaveProperty("leavingSinceMs");
 });
 
-test.each([false, true])("it is gone as an apply wants it, and no other; never installed: %p", async (isBroken) => {
-  const { host, state, remove } = await controller([claim("set-0", { labels: LABELS })], isBroken);
-  expect(await remove()).toMatchObject({ kind: "addon-remove", phase: "succeeded" });
-  expect([...(await readChartStandings(host, ["web", "db"])).values()]).toEqual([{ is: "gone" }, { is: "there" }]);
-  expect(state.events.last().map(({ kind }) => kind)).toContain("addon-removed");
-});
+test.each([false, true])(
+  "removes only the named add-on, so that an apply sees it as gone (never installed: %p)",
+  async (isBroken) => {
+    const { host, state, remove } = await controller([claim("set-0", { labels: LABELS })], isBroken);
+    expect(await remove()).toMatchObject({ kind: "addon-remove", phase: "succeeded" });
+    expect([...(await readChartStandings(host, ["web", "db"])).values()]).toEqual([{ is: "gone" }, { is: "there" }]);
+    expect(state.events.last().map(({ kind }) => kind)).toContain("addon-removed");
+  },
+);
 
-test("it does not count as gone while a claim that helm deletes is there", async () => {
-  const { remove } = await controller([claim("data", { annotations: HELMS })]);
+test("fails while a volume claim that Helm should delete still exists", async () => {
+  const { remove } = await controller([claim("data", { annotations: HELM_ANNOTATIONS })]);
   expect(await remove()).toMatchObject({
     phase: "failed",
     failureReason: expect.stringContaining("apps/data is still"),

@@ -20,11 +20,11 @@ export const ADDON_ROUTES: readonly Route[] = [
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: removeSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: remove,
+    run: handleRemoveAddon,
   }),
 ];
 
-async function remove(context: RouteContext<z.output<typeof removeSchema>>): Promise<Reply<"removeAddon">> {
+async function handleRemoveAddon(context: RouteContext<z.output<typeof removeSchema>>): Promise<Reply<"removeAddon">> {
   const { services, params, body, isDryRun, requester } = context;
   const controller = onController(services);
   if (!controller.ok) return controller.error;

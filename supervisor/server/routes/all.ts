@@ -35,7 +35,7 @@ import { UPGRADE_ROUTES } from "./upgrade.ts";
 import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
 import { VOLUME_ROUTES } from "./volumes.ts";
 
-/** Those for operators. */
+/** Every route that operators can call. */
 export const ROUTES: readonly Route[] = [
   ...STATUS_ROUTES,
   ...CONFIG_ROUTES,
@@ -73,5 +73,5 @@ export const ROUTES: readonly Route[] = [
   OPENAPI_ROUTE,
 ];
 
-/** All but enrolment, which is for strangers. */
+/** Every route except enrollment, which is for unauthenticated callers. */
 export const ALL_ROUTES: readonly (Route | SenderRoute)[] = [...ROUTES, ...SENDER_ROUTES];

@@ -1,4 +1,7 @@
-/** Calling the clients of the shared address to this controller, while another one that holds it too restarts. */
+/**
+ * The route that draws clients of the virtual IP to this controller (by gratuitous ARP) while another controller that
+ * also holds it restarts.
+ */
 import type { AnnounceAnswer } from "../../../api/wire.ts";
 import { announceVip } from "../../watches/vip-watch.ts";
 import { onController } from "../controller.ts";
@@ -13,11 +16,11 @@ export const ANNOUNCE_ROUTES: readonly Route[] = [
     path: "/v1/lifecycle/announce",
     role: "operator",
     summary: "on a controller that holds the shared IPv4 address: tell its link so, by gratuitous ARP",
-    run: announce,
+    run: handleAnnounce,
   },
 ];
 
-async function announce({ services }: RouteContext): Promise<Reply<"announce">> {
+async function handleAnnounce({ services }: RouteContext): Promise<Reply<"announce">> {
   const controller = onController(services);
   if (!controller.ok) return controller.error;
   const announced = await announceVip(services.host, controller.value.document);

@@ -1,4 +1,4 @@
-/** The confirmed start, with a stand-in for mdadm and made-up superblocks. test/qemu/array-cuts has the real ones. */
+/** Tests the confirmed array start with a fake mdadm and invented superblocks. test/qemu/array-cuts uses real ones. */
 import { expect, test } from "bun:test";
 import { fail } from "../../../lib/core/app-error.ts";
 import { restoreRefusal } from "../../../raid/force-start.ts";
@@ -25,9 +25,9 @@ const member = (role: number, more: Fields = {}): Fields => ({
   "Array State": "AAAA (",
   ...more,
 });
-const three = (more: Fields = {}) => ({ a: member(0, more), b: member(1, more), c: member(2, more) });
+const threeMembers = (more: Fields = {}) => ({ a: member(0, more), b: member(1, more), c: member(2, more) });
 
-async function node(disks: Record<string, Fields>, isRefusing = false) {
+async function createNode(disks: Record<string, Fields>, isRefusing = false) {
   const assembled: string[] = [];
   const host = fakeHost({
     files: { [PARAMETER]: "0" },
@@ -58,8 +58,8 @@ async function node(disks: Record<string, Fields>, isRefusing = false) {
   return { api, host, state, shown, start, assembled };
 }
 
-test("RAID 6 never started again: confirmed, it starts without its stale member, and the audit says so", async () => {
-  const { api, host, shown, start, assembled } = await node({ ...three(), d: member(3, { Events: 38 }) });
+test("starts a confirmed RAID 6 without its stale member, and records that in the audit log", async () => {
+  const { api, host, shown, start, assembled } = await createNode({ ...threeMembers(), d: member(3, { Events: 38 }) });
   expect(shown?.explanation.join("\n")).toMatch(/out of date.*: serial d\n.*what may be lost/s);
   expect(assembled).toEqual([]);
   expect((await start()).status).toBe(200);
@@ -69,27 +69,31 @@ test("RAID 6 never started again: confirmed, it starts without its stale member,
 });
 
 test.each<[string, Record<string, Fields>, StoppedArrayAnswer["start"]]>([
-  ["all members, one an event behind", { ...three(), d: member(3, { Events: 39 }) }, "safe"],
-  ["that event was its failure", { ...three({ "Array State": "AAA. (" }), d: member(3, { Events: 39 }) }, "at-risk"],
-  ["one is being rebuilt", { ...three(), d: member(3, { "Recovery Offset": "8 sectors" }) }, "at-risk"],
-  ["one has a wrong checksum", { ...three(), d: member(3, { Checksum: "1 - expected 2" }) }, "at-risk"],
-  ["one is a spare", { ...three(), d: member(3, { "Device Role": "spare" }) }, "at-risk"],
-  ["one is a clone that nobody recorded", { ...three(), x: member(3) }, "at-risk"],
-  ["degraded but clean", three({ State: "clean" }), "safe"],
-  ["RAID 5 with the log", three({ "Raid Level": "raid5", PPL: "2048 sectors" }), "safe"],
-  ["RAID 5 without", three({ "Raid Level": "raid5" }), "at-risk"],
-])("the risk of a start: %s", async (_, disks, risk) => {
-  expect((await node(disks)).shown?.start).toBe(risk);
+  ["all members, one an event behind", { ...threeMembers(), d: member(3, { Events: 39 }) }, "safe"],
+  [
+    "one member is an event behind because it failed",
+    { ...threeMembers({ "Array State": "AAA. (" }), d: member(3, { Events: 39 }) },
+    "at-risk",
+  ],
+  ["one is being rebuilt", { ...threeMembers(), d: member(3, { "Recovery Offset": "8 sectors" }) }, "at-risk"],
+  ["one has a wrong checksum", { ...threeMembers(), d: member(3, { Checksum: "1 - expected 2" }) }, "at-risk"],
+  ["one is a spare", { ...threeMembers(), d: member(3, { "Device Role": "spare" }) }, "at-risk"],
+  ["one is an unrecorded clone", { ...threeMembers(), x: member(3) }, "at-risk"],
+  ["degraded but clean", threeMembers({ State: "clean" }), "safe"],
+  ["RAID 5 with the log", threeMembers({ "Raid Level": "raid5", PPL: "2048 sectors" }), "safe"],
+  ["RAID 5 without", threeMembers({ "Raid Level": "raid5" }), "at-risk"],
+])("classifies the risk of a start: %s", async (_, disks, risk) => {
+  expect((await createNode(disks)).shown?.start).toBe(risk);
 });
 
-test("stale members are not forced in when too few are up to date", async () => {
-  const { start, assembled } = await node({ ...three({ Events: 30 }), d: member(3) });
+test("does not force stale members in when too few are up to date", async () => {
+  const { start, assembled } = await createNode({ ...threeMembers({ Events: 30 }), d: member(3) });
   expect([(await start()).json["reason"], assembled]).toEqual(["too-few-members", []]);
 });
 
-test("nothing starts for an operator, a dry run, other members than were shown, or beside a reset", async () => {
-  const disks: Record<string, Fields> = three();
-  const { state, start, assembled } = await node(disks);
+test("starts nothing for the operator role, for a dry run, after the members changed, or during a reset", async () => {
+  const disks: Record<string, Fields> = threeMembers();
+  const { state, start, assembled } = await createNode(disks);
   expect((await start("", operator("operator"))).status).toBe(403);
   expect((await start("?dryRun=true")).status).toBe(400);
   delete disks["c"];
@@ -98,8 +102,8 @@ test("nothing starts for an operator, a dry run, other members than were shown, 
   expect([(await start()).json["reason"], assembled]).toEqual(["busy", []]);
 });
 
-test("the kernel refuses again after a start that failed, and after a daemon that ended in the middle", async () => {
-  const { host, start } = await node(three(), true);
+test("restores the kernel's refusal of dirty degraded arrays after a failed start or a daemon crash", async () => {
+  const { host, start } = await createNode(threeMembers(), true);
   expect([(await start()).status, host.text(PARAMETER)]).toEqual([503, "0"]);
   host.put(PARAMETER, "1\n");
   await restoreRefusal(host);

@@ -10,10 +10,10 @@ const startSchema = z.strictObject({
   confirmation: z.string().min(1).meta({ description: "as GET /v1/arrays/stopped gave it for this array" }),
 });
 
-const CONFLICTS = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
+const CONFLICT_CODES = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
 
-const refused = (error: AppError): Problem =>
-  problem(CONFLICTS.has(error.code) ? 409 : 503, sentence(error), { reason: error.code });
+const toProblemResponse = (error: AppError): Problem =>
+  problem(CONFLICT_CODES.has(error.code) ? 409 : 503, sentence(error), { reason: error.code });
 
 export const ARRAY_START_ROUTES: readonly Route[] = [
   {
@@ -24,7 +24,9 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     summary: "RAID 5 and 6 arrays that do not run, and what starting each may lose",
     async run({ services }) {
       const found = await services.arrayStarts.stopped();
-      return found.ok ? json(200, { arrays: found.value } satisfies StoppedArraysAnswer) : refused(found.error);
+      return found.ok
+        ? json(200, { arrays: found.value } satisfies StoppedArraysAnswer)
+        : toProblemResponse(found.error);
     },
   },
   withBody({
@@ -41,7 +43,7 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     async run({ services, params, body, note }) {
       const name = params["name"] ?? "";
       const started = await oneAtATime(services, () => services.arrayStarts.start(name, body.confirmation));
-      if (!started.ok) return refused(started.error);
+      if (!started.ok) return toProblemResponse(started.error);
       note(started.value.message);
       return json(200, started.value);
     },

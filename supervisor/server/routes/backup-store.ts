@@ -1,4 +1,4 @@
-/** All that another node may do here, if the document names it among `backupStore.senders`. */
+/** The only routes that another node may call, and only if the document lists it in `backupStore.senders`. */
 import { STORE_PATH } from "../../../api/backup.ts";
 import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, StreamError } from "../../../lib/core/byte-stream.ts";
@@ -20,7 +20,7 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     path: STORE_PATH,
     role: "sender",
     summary: "the backups that are kept here for the node that asks",
-    run: visiting(async ({ ports, document, sender }) => {
+    run: senderHandler(async ({ ports, document, sender }) => {
       const listed = await senderPlace(ports, document, sender).list();
       return listed.ok ? ok(json(200, { backups: listed.value })) : listed;
     }),
@@ -32,7 +32,7 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     role: "sender",
     summary: "keep one more of them",
     bytes: "a backup of at most 5 GiB, with Content-Length",
-    run: visiting(async (visit, name, { header, wire }) => {
+    run: senderHandler(async (visit, name, { header, wire }) => {
       const sizeBytes = Number(header("content-length"));
       if (!(sizeBytes > 0)) return fail("body", "say by Content-Length how large the backup is");
       const kept = await receive(visit, name, { sizeBytes, chunks: readBackup(wire, sizeBytes) });
@@ -46,7 +46,7 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     role: "sender",
     summary: "one of them, as it was sent",
     refuses: { 404: "there is no such backup" },
-    run: visiting(async (visit, name, { wire }) => {
+    run: senderHandler(async (visit, name, { wire }) => {
       const bytes = await giveBack(visit, name, wire.signal());
       return bytes.ok ? ok(streamedFile(bytes.value)) : bytes;
     }),
@@ -58,18 +58,18 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     role: "sender",
     summary: "remove one of them",
     refuses: { 404: "there is no such backup" },
-    run: visiting(async ({ ports, document, sender }, name) => {
-      const place = senderPlace(ports, document, sender);
-      // Refuses a folder whose disk is away.
-      const listed = await place.list();
-      const removed = listed.ok ? await place.remove(name) : listed;
+    run: senderHandler(async ({ ports, document, sender }, name) => {
+      const destination = senderPlace(ports, document, sender);
+      // Listing first fails if the directory's disk is not mounted.
+      const listed = await destination.list();
+      const removed = listed.ok ? await destination.remove(name) : listed;
       return removed.ok ? ok(json(200, { name })) : removed;
     }),
   },
 ];
 
-/** Any other is the receiver's trouble: 503. */
-const STATUS: Readonly<Record<string, FailureStatus>> = {
+/** Any other error is the receiving node's fault and gives 503. */
+const STATUS_BY_ERROR_CODE: Readonly<Record<string, FailureStatus>> = {
   "backup-name": 400,
   body: 400,
   "not-a-sender": 401,
@@ -79,9 +79,9 @@ const STATUS: Readonly<Record<string, FailureStatus>> = {
   busy: 429,
 };
 
-const transfersOf = new WeakMap<ApiServices, Transfers>();
+const transfersByServices = new WeakMap<ApiServices, Transfers>();
 
-function visiting<A extends Answer<unknown, unknown>>(
+function senderHandler<A extends Answer<unknown, unknown>>(
   work: (visit: Visit, name: string, context: SenderContext) => Promise<Result<A, AppError>>,
 ): (context: SenderContext) => Promise<A | Problem> {
   return async (context) => {
@@ -90,13 +90,15 @@ function visiting<A extends Answer<unknown, unknown>>(
     if (ports === undefined || !hasStore(document)) {
       return problem(409, "this is no installed node", { reason: "not-a-node" });
     }
-    const transfers = transfersOf.getOrInsertComputed(services, noTransfers);
+    const transfers = transfersByServices.getOrInsertComputed(services, noTransfers);
     const { name } = params;
-    const named = name === undefined ? ok(undefined) : judgeName(name);
+    const nameCheck = name === undefined ? ok(undefined) : judgeName(name);
     const visit = { ports, document, sender, transfers };
-    const done = named.ok ? await work(visit, name ?? "", context) : named;
-    if (done.ok) return done.value;
-    return problem(STATUS[done.error.code] ?? 503, sentence(done.error), { reason: done.error.code });
+    const result = nameCheck.ok ? await work(visit, name ?? "", context) : nameCheck;
+    if (result.ok) return result.value;
+    return problem(STATUS_BY_ERROR_CODE[result.error.code] ?? 503, sentence(result.error), {
+      reason: result.error.code,
+    });
   };
 }
 

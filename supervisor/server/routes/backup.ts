@@ -40,7 +40,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
     role: "readonly",
     summary: "the backups in a controller's places, and those that a node keeps for others",
     async run({ services }) {
-      const node = keeping(services);
+      const node = requireBackupHolder(services);
       return node.ok ? json(200, await listBackups(...node.value)) : node.error;
     },
   },
@@ -52,7 +52,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
     summary: "on a controller: make an encrypted backup",
     schema: backupSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: make,
+    run: handleCreateBackup,
   }),
   {
     id: "getBackup",
@@ -68,41 +68,48 @@ export const BACKUP_ROUTES: readonly Route[] = [
         description: "the other node that it is kept for; without it, one of the node's own",
       },
     ],
-    run: send,
+    run: handleGetBackup,
   },
 ];
 
-function backedUp(services: ApiServices): Result<readonly [BackupPorts, Document], Problem> {
+function requireBackupController(services: ApiServices): Result<readonly [BackupPorts, Document], Problem> {
   const controller = onController(services);
   if (!controller.ok) return controller;
   if (services.backups === undefined) return err(problem(409, "this is no installed node", { reason: "not-a-node" }));
   return ok([services.backups, controller.value.document]);
 }
 
-/** A worker has no backups but those of others. */
-function keeping(services: ApiServices): ReturnType<typeof backedUp> {
+/** Also accepts a worker, which holds only the backups of other nodes. */
+function requireBackupHolder(services: ApiServices): ReturnType<typeof requireBackupController> {
   const document = runningDocument(services);
-  return services.backups !== undefined && hasStore(document) ? ok([services.backups, document]) : backedUp(services);
+  return services.backups !== undefined && hasStore(document)
+    ? ok([services.backups, document])
+    : requireBackupController(services);
 }
 
-async function make({ services, body, requester, note }: RouteContext<BackupBody>): Promise<Reply<"createBackup">> {
-  const node = backedUp(services);
+async function handleCreateBackup({
+  services,
+  body,
+  requester,
+  note,
+}: RouteContext<BackupBody>): Promise<Reply<"createBackup">> {
+  const node = requireBackupController(services);
   if (!node.ok) return node.error;
   const [ports] = node.value;
   const isScheduled = body.scheduled === true;
   const plan = await planBackup(ports, { isScheduled, recipients: body.recipients ?? [] });
   if (!plan.ok) return problem(409, sentence(plan.error), { reason: plan.error.code });
-  const begun = beginBackup(ports, plan.value, requester);
-  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation: begun.operation });
-  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
-  begun.ended.catch((thrown: unknown) => void process.stderr.write(`backup: ${String(thrown)}\n`));
+  const started = beginBackup(ports, plan.value, requester);
+  if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
+  // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
+  started.ended.catch((thrown: unknown) => void process.stderr.write(`backup: ${String(thrown)}\n`));
   const { name, recipients } = plan.value;
   note(`${name} for ${recipients.join(", ")}`);
-  return json(202, { operation: begun.operation, name } satisfies BackupBegun);
+  return json(202, { operation: started.operation, name } satisfies BackupBegun);
 }
 
-async function send({ services, params, query }: RouteContext): Promise<Reply<"getBackup">> {
-  const node = keeping(services);
+async function handleGetBackup({ services, params, query }: RouteContext): Promise<Reply<"getBackup">> {
+  const node = requireBackupHolder(services);
   if (!node.ok) return node.error;
   const read = await readStored(...node.value, params["name"] ?? "", query.get("sender") ?? undefined);
   if (read.ok) return streamedFile(read.value);

@@ -8,7 +8,7 @@ const adoptSchema = z.strictObject({
   document: z.string().meta({ description: "the one that was applied last" }),
 });
 
-/** Routes that answer while the state is incomplete, for they mend it. */
+/** These routes work while the state is incomplete, because they repair it. */
 export const BASELINE_ROUTES: readonly Route[] = [
   withBody({
     id: "adoptBaseline",
@@ -20,11 +20,13 @@ export const BASELINE_ROUTES: readonly Route[] = [
     schema: adoptSchema,
     limitBytes: DOCUMENT_BODY_BYTES,
     needsNoState: true,
-    run: adopt,
+    run: handleAdoptBaseline,
   }),
 ];
 
-async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promise<Reply<"adoptBaseline">> {
+async function handleAdoptBaseline(
+  context: RouteContext<z.output<typeof adoptSchema>>,
+): Promise<Reply<"adoptBaseline">> {
   const { services, body, requester, isDryRun } = context;
   const { state, host, stateProblem } = services;
   if (services.adopt === undefined) {
@@ -35,9 +37,9 @@ async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promi
   }
   const outcome = await services.adopt({ text: body.document, isDryRun, requester });
   const status = outcome.kind === "refused" ? outcome.status : 200;
-  const said = outcome.kind === "refused" ? (outcome.body.reason ?? "refused") : "done";
-  // The general audit is off while the state is incomplete; this part of it is there.
+  const auditOutcome = outcome.kind === "refused" ? (outcome.body.reason ?? "refused") : "done";
+  // The general audit middleware is off while the state is incomplete, but the audit table still works.
   const route = `POST /v1/baseline${isDryRun ? "?dryRun" : ""}`;
-  state.audit.add({ atMs: host.clock.nowMs(), requester, route, status, outcome: said });
+  state.audit.add({ atMs: host.clock.nowMs(), requester, route, status, outcome: auditOutcome });
   return outcome.kind === "refused" ? refusalOf(outcome) : json(200, outcome.answer);
 }

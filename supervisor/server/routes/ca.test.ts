@@ -1,4 +1,4 @@
-/** POST /v1/ca/rotate: whose proof counts, and what becomes of the document. */
+/** Tests POST /v1/ca/rotate: which proofs are accepted, and how the document changes. */
 import { beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../../config/load.ts";
 import { withOperatorCa } from "../../../config/with-operator-ca.ts";
@@ -11,11 +11,11 @@ import { signProof } from "../../../lib/pki/proof.ts";
 import { fakeApi, type FakeApi, operator } from "../../../test/support/fake-api.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
 const NOW = Date.UTC(2026, 0, 1);
-const OWN = "role: single\nnode: {name: n1}\n";
+const NODE_DOCUMENT = "role: single\nnode: {name: n1}\n";
 let [old, next]: readonly KeyPair[] = [];
 const mint = (): Promise<KeyPair> => mintAuthority({ commonName: "ca", nowMs: NOW, random: realRandom });
 const issue = (authority: KeyPair, role: OperatorRole = "admin"): Promise<KeyPair> =>
@@ -23,12 +23,12 @@ const issue = (authority: KeyPair, role: OperatorRole = "admin"): Promise<KeyPai
 beforeAll(async () => {
   [old, next] = await Promise.all([mint(), mint()]);
 });
-const of = (pair: KeyPair | undefined): KeyPair => pair ?? { certificate: "", privateKey: "" };
+const keyPair = (pair: KeyPair | undefined): KeyPair => pair ?? { certificate: "", privateKey: "" };
 
-async function inService(): Promise<FakeApi> {
+async function apiInService(): Promise<FakeApi> {
   const api = await fakeApi({ nowMs: NOW });
-  recordBaseline(api.state, OWN);
-  const { certificate } = of(old);
+  recordBaseline(api.state, NODE_DOCUMENT);
+  const { certificate } = keyPair(old);
   api.state.claim.record({
     operatorCA: certificate,
     fingerprint: fingerprintOfPem(certificate) ?? "",
@@ -37,78 +37,83 @@ async function inService(): Promise<FakeApi> {
   });
   return api;
 }
-const nonceOf = async (api: FakeApi): Promise<string> => String((await api.call("GET", "/v1/ca/rotate")).json["nonce"]);
+const fetchNonce = async (api: FakeApi): Promise<string> =>
+  String((await api.call("GET", "/v1/ca/rotate")).json["nonce"]);
 
 describe("a proof", () => {
-  test("of an admin of the new CA goes to the gate, as a document that names it", async () => {
-    const api = await inService();
-    const proof = signProof(await nonceOf(api), await issue(of(next)));
-    await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: of(next).certificate, proof } });
+  test("from an admin of the new CA applies a document that names that CA", async () => {
+    const api = await apiInService();
+    const proof = signProof(await fetchNonce(api), await issue(keyPair(next)));
+    await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: keyPair(next).certificate, proof } });
     expect(api.applied).toMatchObject([{ isConfirmedByConnection: true, confirmWithinMs: 600_000, isDryRun: false }]);
     const { document } = parseDocument(api.applied[0]?.text ?? "", { nowMs: NOW });
-    expect(document?.api).toMatchObject({ enabled: true, operatorCA: of(next).certificate });
-    // Used up.
-    const again = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: of(next).certificate, proof } });
+    expect(document?.api).toMatchObject({ enabled: true, operatorCA: keyPair(next).certificate });
+    // The nonce can be used only once.
+    const again = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: keyPair(next).certificate, proof } });
     expect([again.status, again.json["reason"]]).toEqual([409, "no-nonce"]);
   });
 
   test.each([
-    ["over another nonce", async (nonce: string) => signProof(`${nonce}x`, await issue(of(next)))],
+    ["over another nonce", async (nonce: string) => signProof(`${nonce}x`, await issue(keyPair(next)))],
     [
       "by another key",
       async (nonce: string) => ({
-        ...signProof(nonce, await issue(of(next))),
-        certificate: (await issue(of(next))).certificate,
+        ...signProof(nonce, await issue(keyPair(next))),
+        certificate: (await issue(keyPair(next))).certificate,
       }),
     ],
-    ["of the old CA", async (nonce: string) => signProof(nonce, await issue(of(old)))],
-    ["of who may only look", async (nonce: string) => signProof(nonce, await issue(of(next), "readonly"))],
-    ["that is none", async () => ({ certificate: "x", signature: "x" })],
-  ])("%s is refused, and nothing is asked of the gate", async (_, make) => {
-    const api = await inService();
-    const proof = await make(await nonceOf(api));
-    const answer = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: of(next).certificate, proof } });
-    expect([answer.status, answer.json["reason"], api.applied]).toEqual([400, "proof", []]);
+    ["of the old CA", async (nonce: string) => signProof(nonce, await issue(keyPair(old)))],
+    ["from a readonly user", async (nonce: string) => signProof(nonce, await issue(keyPair(next), "readonly"))],
+    ["that is malformed", async () => ({ certificate: "x", signature: "x" })],
+  ])("%s is refused, and nothing is applied", async (_, make) => {
+    const api = await apiInService();
+    const proof = await make(await fetchNonce(api));
+    const response = await api.call("POST", "/v1/ca/rotate", {
+      json: { operatorCA: keyPair(next).certificate, proof },
+    });
+    expect([response.status, response.json["reason"], api.applied]).toEqual([400, "proof", []]);
   });
 
-  test("is asked of admins only, and worth nothing when it is late or another nonce was given", async () => {
-    const api = await inService();
+  test("is accepted only from admins, and not with an expired or replaced nonce", async () => {
+    const api = await apiInService();
     for (const method of ["GET", "POST"]) {
       expect((await api.call(method, "/v1/ca/rotate", { as: operator("operator"), json: {} })).status).toBe(403);
     }
-    const early = signProof(await nonceOf(api), await issue(of(next)));
-    await nonceOf(api);
-    const body = { json: { operatorCA: of(next).certificate, proof: early } };
+    const early = signProof(await fetchNonce(api), await issue(keyPair(next)));
+    await fetchNonce(api);
+    const body = { json: { operatorCA: keyPair(next).certificate, proof: early } };
     expect((await api.call("POST", "/v1/ca/rotate", body)).json["reason"]).toBe("proof");
-    const late = signProof(await nonceOf(api), await issue(of(next)));
+    const late = signProof(await fetchNonce(api), await issue(keyPair(next)));
     await api.fake.clock.sleep(600_001);
-    const answer = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: of(next).certificate, proof: late } });
-    expect(answer.json["reason"]).toBe("no-nonce");
+    const response = await api.call("POST", "/v1/ca/rotate", {
+      json: { operatorCA: keyPair(next).certificate, proof: late },
+    });
+    expect(response.json["reason"]).toBe("no-nonce");
   });
 
-  test("for the CA that the node obeys already changes nothing", async () => {
-    const api = await inService();
-    const proof = signProof(await nonceOf(api), await issue(of(old)));
-    const answer = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: of(old).certificate, proof } });
-    expect([answer.status, answer.json["reason"]]).toEqual([409, "same-ca"]);
+  test("for the CA that the node already trusts changes nothing", async () => {
+    const api = await apiInService();
+    const proof = signProof(await fetchNonce(api), await issue(keyPair(old)));
+    const response = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: keyPair(old).certificate, proof } });
+    expect([response.status, response.json["reason"]]).toEqual([409, "same-ca"]);
   });
 });
 
-describe("a document with another CA", () => {
+describe("a document with its operator CA replaced", () => {
   test.each([
-    ["none", "role: single # here\n"],
-    ["one by URL", "role: single # here\napi: {enabled: true, operatorCAFrom: {url: 'https://ca.example.com'}}\n"],
-    ["no code", "role: single # here\napi:\n  enabled: true\n  insecure: true # bench\n"],
-    ["a cloud-config", "#cloud-config\ncorium:\n  role: single # here\n"],
-  ])("of one that had %s is valid, and keeps the rest", (_, text) => {
-    const changed = withOperatorCa(text, of(next).certificate);
+    ["no CA", "role: single # here\n"],
+    ["a CA URL", "role: single # here\napi: {enabled: true, operatorCAFrom: {url: 'https://ca.example.com'}}\n"],
+    ["api.insecure", "role: single # here\napi:\n  enabled: true\n  insecure: true # bench\n"],
+    ["a cloud-config wrapper", "#cloud-config\ncorium:\n  role: single # here\n"],
+  ])("is valid and otherwise unchanged if it had %s", (_, text) => {
+    const changed = withOperatorCa(text, keyPair(next).certificate);
     const parsed = parseDocument(changed.ok ? changed.value : "", { nowMs: NOW });
     expect(parsed.findings).toEqual([]);
     expect(parsed.document?.api).toEqual({
       enabled: true,
       insecure: false,
       awaitConfig: false,
-      operatorCA: of(next).certificate,
+      operatorCA: keyPair(next).certificate,
     });
     expect([parsed.document?.role, changed.ok && changed.value.includes("# here")]).toEqual(["single", true]);
   });

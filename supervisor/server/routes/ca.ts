@@ -14,9 +14,9 @@ const rotateSchema = z.strictObject({
     .strictObject({ certificate: z.string(), signature: z.string() })
     .meta({ description: "an admin's certificate of the new CA, and its signature over the nonce" }),
 });
-type Body = z.output<typeof rotateSchema>;
+type RotateCaRequest = z.output<typeof rotateSchema>;
 
-/** Enough to come with the new certificate, from however far away. */
+/** This leaves enough time to reconnect with the new certificate, even from far away. */
 const ROTATE_WITHIN_MS = 10 * 60_000;
 
 export const CA_ROUTES: readonly Route[] = [
@@ -36,11 +36,15 @@ export const CA_ROUTES: readonly Route[] = [
     summary: "obey a new operator CA; the old one ends with the first connection of the new one, else all is as before",
     schema: rotateSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: rotate,
+    run: handleRotateCa,
   }),
 ];
 
-async function rotate({ services, body, requester }: RouteContext<Body>): Promise<Reply<"rotateCa">> {
+async function handleRotateCa({
+  services,
+  body,
+  requester,
+}: RouteContext<RotateCaRequest>): Promise<Reply<"rotateCa">> {
   const { state, host, caChallenge } = services;
   const nonce = caChallenge.take();
   if (nonce === undefined) {
@@ -53,13 +57,13 @@ async function rotate({ services, body, requester }: RouteContext<Body>): Promis
   if (authority.value.fingerprint === state.claim.get()?.fingerprint) {
     return problem(409, "this node obeys that CA already; nothing was changed", { reason: "same-ca" });
   }
-  const own = state.baseline.get()?.document.text;
-  if (own === undefined) {
+  const currentText = state.baseline.get()?.document.text;
+  if (currentText === undefined) {
     return problem(409, "this node is in no cluster yet; claim it with the new CA instead", {
       reason: "not-in-service",
     });
   }
-  const text = withOperatorCa(own, authority.value.pem);
+  const text = withOperatorCa(currentText, authority.value.pem);
   if (!text.ok) return problem(409, sentence(text.error), { reason: text.error.code });
   const outcome = await services.apply.apply({
     text: text.value,

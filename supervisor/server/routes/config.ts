@@ -60,12 +60,12 @@ const applySchema = z.strictObject({
   acknowledge: z.boolean().optional().meta({ description: "own what the patch overrides" }),
   secrets: secretsSchema.optional(),
 });
-type Body = z.output<typeof applySchema>;
+type ApplyConfigRequest = z.output<typeof applySchema>;
 
-/** Changes with each recorded baseline, also when the same document is recorded again. */
+/** Returns the ETag of a baseline. It changes with each recorded baseline, even if the document is the same. */
 export const etagOf = (baseline: Baseline): string => `"${baseline.document.id}-${baseline.inputHash.slice(0, 16)}"`;
 
-/** The ETag of what GET /v1/config answers; before bootstrap that is the last document given. */
+/** Returns the ETag of GET /v1/config. Before bootstrap, it identifies the last document submitted. */
 function currentEtag({ baseline, documents }: State): string | undefined {
   const recorded = baseline.get();
   if (recorded !== undefined) return etagOf(recorded);
@@ -73,22 +73,25 @@ function currentEtag({ baseline, documents }: State): string | undefined {
   return latest === undefined ? undefined : `"${latest.id}"`;
 }
 
-/** Below admin the same document has another body. */
-const forReaders = (etag: string): string => `${etag.slice(0, -1)}-redacted"`;
+/** Non-admins get a redacted body, so they need a different ETag. */
+const redactedEtag = (etag: string): string => `${etag.slice(0, -1)}-redacted"`;
 
-/** RFC 9110, section 13.1: any one of a list. Either ETag of the document stands for it. */
-function refuseStale({ services, header }: RouteContext<Body>): Problem | undefined {
+/**
+ * Evaluates If-Match and If-None-Match (RFC 9110, section 13.1). Any tag in a list may match, and both the full and the
+ * redacted ETag identify the document.
+ */
+function checkPreconditions({ services, header }: RouteContext<ApplyConfigRequest>): Problem | undefined {
   const etag = currentEtag(services.state);
-  const own = etag === undefined ? [] : [etag, forReaders(etag)];
-  const wanted = tagsIn(header("if-match") ?? "*");
-  if (wanted.length === 0) {
+  const currentTags = etag === undefined ? [] : [etag, redactedEtag(etag)];
+  const ifMatchTags = tagsIn(header("if-match") ?? "*");
+  if (ifMatchTags.length === 0) {
     const error = "If-Match holds no ETag; give one as the node gave it, its double quotes included; nothing was done";
     return problem(400, error, { reason: "invalid-header" });
   }
-  if (!wanted.some((tag) => tag === "*" || own.includes(tag))) {
+  if (!ifMatchTags.some((tag) => tag === "*" || currentTags.includes(tag))) {
     return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
   }
-  if (!own.some((tag) => isHeld(header, tag))) return undefined;
+  if (!currentTags.some((tag) => isHeld(header, tag))) return undefined;
   return problem(412, "the node has a document that If-None-Match rules out; nothing was done", {
     reason: "has-document",
   });
@@ -103,7 +106,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     summary: "the document that the node runs; secrets as fingerprints below admin",
     refuses: { 404: "the node has no document yet" },
     hasEtag: true,
-    run: getConfig,
+    run: handleGetConfig,
   },
   {
     id: "getPreviousConfig",
@@ -112,7 +115,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     role: "admin",
     summary: "the document that the node was given before the one it runs, to apply it again",
     refuses: { 404: "the node keeps no earlier document" },
-    run: getPrevious,
+    run: handleGetPreviousConfig,
   },
   {
     id: "getConfigStatus",
@@ -120,7 +123,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     path: "/v1/config/status",
     role: "readonly",
     summary: "in-sync, pending or drifted, with reasons, what they would take, and diffs",
-    run: getStatus,
+    run: handleGetConfigStatus,
   },
   {
     id: "getConfigSchema",
@@ -143,16 +146,16 @@ export const CONFIG_ROUTES: readonly Route[] = [
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: applySchema,
     limitBytes: DOCUMENT_BODY_BYTES,
-    run: postConfig,
+    run: handleApplyConfig,
   }),
 ];
 
-/** What GET /v1/config answers, for admins and for the others; each is made when it is first asked for. */
-function answersOf({ state, config }: ApiServices) {
+/** Returns lazy builders for the two responses of GET /v1/config: the full one for admins and the redacted one. */
+function createConfigResponses({ state, config }: ApiServices) {
   const stored: StoredDocument | undefined = state.baseline.get()?.document ?? state.documents.latest();
   if (stored === undefined) return undefined;
   const etag = currentEtag(state) ?? "";
-  const answer: ConfigAnswer = {
+  const response: ConfigAnswer = {
     document: stored.text,
     sha256: stored.sha256,
     at: new Date(stored.atMs).toISOString(),
@@ -161,40 +164,47 @@ function answersOf({ state, config }: ApiServices) {
   let [whole, redacted]: (Answer<200, ConfigAnswer> | undefined)[] = [];
   return {
     etag,
-    whole: () => (whole ??= json(200, answer, { etag })),
+    whole: () => (whole ??= json(200, response, { etag })),
     redacted: () =>
-      (redacted ??= json(200, { ...answer, document: config.redact(stored.text) }, { etag: forReaders(etag) })),
+      (redacted ??= json(200, { ...response, document: config.redact(stored.text) }, { etag: redactedEtag(etag) })),
   };
 }
 
-const lastAnswers = new WeakMap<ApiServices, ReturnType<typeof last<ReturnType<typeof answersOf>>>>();
+const cachedConfigResponses = new WeakMap<
+  ApiServices,
+  ReturnType<typeof last<ReturnType<typeof createConfigResponses>>>
+>();
 
-async function getConfig({ services, role, requester, header }: RouteContext): Promise<Reply<"getConfig">> {
-  const answers = lastAnswers.getOrInsertComputed(services, last)(services.state.revision(), () => answersOf(services));
-  if (answers === undefined) {
+async function handleGetConfig({ services, role, requester, header }: RouteContext): Promise<Reply<"getConfig">> {
+  const responses = cachedConfigResponses.getOrInsertComputed(services, last)(services.state.revision(), () =>
+    createConfigResponses(services),
+  );
+  if (responses === undefined) {
     return problem(404, "this node has no document yet; give it one with `cctl apply`", { reason: "unconfigured" });
   }
-  if (!includesRole(role, "admin")) return answers.redacted();
+  if (!includesRole(role, "admin")) return responses.redacted();
   // The document holds secrets, so the audit records who read it.
-  if (!isHeld(header, answers.etag)) {
+  if (!isHeld(header, responses.etag)) {
     const atMs = services.host.clock.nowMs();
     await auditTogether(services.state, { atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });
   }
-  return answers.whole();
+  return responses.whole();
 }
 
-async function getStatus({ services, role }: RouteContext): Promise<Reply<"getConfigStatus">> {
+async function handleGetConfigStatus({ services, role }: RouteContext): Promise<Reply<"getConfigStatus">> {
   const baseline = services.state.baseline.get();
   const { state, reasons } = await services.status.config();
-  const answer: ConfigStatusAnswer = {
+  const response: ConfigStatusAnswer = {
     state,
     reasons: includesRole(role, "admin") ? reasons : reasons.map(withoutPrivateDiff),
     ...(baseline === undefined ? {} : { etag: etagOf(baseline) }),
   };
-  return json(200, answer);
+  return json(200, response);
 }
 
-/** Add-on values, patches and manifests are for admins, as they are in GET /v1/config. */
+/**
+ * Removes diffs that could show add-on values, patches or manifests. Only admins may see those, as in GET /v1/config.
+ */
 function withoutPrivateDiff(reason: ConfigReason): ConfigReason {
   const { diff: _, ...rest } = reason;
   return reason.path?.startsWith("/etc/k0s/") === true || reason.path?.startsWith(K0S_MANIFESTS) === true
@@ -202,8 +212,11 @@ function withoutPrivateDiff(reason: ConfigReason): ConfigReason {
     : reason;
 }
 
-/** Older than what runs, and not the same: applied twice, the two change places. */
-function getPrevious({ services, requester }: RouteContext): Reply<"getPreviousConfig"> {
+/**
+ * Returns the newest document that is older than the running one and differs from it. Applying the previous document
+ * twice therefore restores the current one.
+ */
+function handleGetPreviousConfig({ services, requester }: RouteContext): Reply<"getPreviousConfig"> {
   const { state, host } = services;
   const running = state.baseline.get()?.document;
   const stored = state.documents.list().find(
@@ -211,7 +224,7 @@ function getPrevious({ services, requester }: RouteContext): Reply<"getPreviousC
       running !== undefined &&
       id < running.id &&
       sha256 !== running.sha256 &&
-      // From before it was a node: no document to go back to.
+      // A document without a role dates from before bootstrap and cannot be restored.
       services.config.parse(text, ANY_TIME).document?.role !== undefined,
   );
   if (stored === undefined) {
@@ -224,7 +237,7 @@ function getPrevious({ services, requester }: RouteContext): Reply<"getPreviousC
   return json(200, { document: text, sha256, at, by: nameOf(stored.requester) } satisfies PreviousAnswer);
 }
 
-async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConfig">> {
+async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Promise<Reply<"applyConfig">> {
   const { services, body, requester, isDryRun } = context;
   const { confirmWithin } = body;
   const confirmWithinMs = confirmWithin === undefined ? undefined : parseConfirmWithin(confirmWithin);
@@ -238,14 +251,14 @@ async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConf
   if (refusedSecrets !== undefined) return refusedSecrets;
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
-    const taken = await oneAtATime(services, () => takeSecrets(services, secrets, isDryRun));
-    return taken instanceof Problem ? taken : json(200, taken);
+    const result = await oneAtATime(services, () => takeSecrets(services, secrets, isDryRun));
+    return result instanceof Problem ? result : json(200, result);
   }
-  const text = textOf(context);
+  const text = resolveDocumentText(context);
   if (!text.ok) return text.error;
   if (services.state.baseline.get() === undefined) {
     const { findings, document } = services.config.parse(text.value);
-    if (document === undefined || hasErrors(findings)) return invalid(findings);
+    if (document === undefined || hasErrors(findings)) return invalidDocumentProblem(findings);
     if (body.rotate !== undefined) {
       return problem(409, "there is nothing to rotate before bootstrap; give it as secrets", { reason: "no-baseline" });
     }
@@ -261,10 +274,10 @@ async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConf
     }
     return oneAtATime(
       services,
-      async () => refuseStale(context) ?? (await answerBeforeBootstrap(context, text.value, isDryRun)),
+      async () => checkPreconditions(context) ?? (await acceptBeforeBootstrap(context, text.value, isDryRun)),
     );
   }
-  const stale = refuseStale(context);
+  const stale = checkPreconditions(context);
   if (stale !== undefined) return stale;
 
   const request = {
@@ -285,45 +298,48 @@ async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConf
   });
   if (outcome instanceof Problem) return outcome;
   if (outcome.kind === "refused") return refusalOf(outcome);
-  const now = services.state.baseline.get();
-  const etag = now === undefined ? undefined : etagOf(now);
+  const newBaseline = services.state.baseline.get();
+  const etag = newBaseline === undefined ? undefined : etagOf(newBaseline);
   const { document } = isDryRun ? services.config.parse(text.value, ANY_TIME) : {};
   const missing = document === undefined ? {} : await missingIn(services, document, outcome.answer);
-  const answer = { ...outcome.answer, ...missing, ...(etag === undefined ? {} : { etag }) };
-  return json(200, answer, etag === undefined ? {} : { etag });
+  const response = { ...outcome.answer, ...missing, ...(etag === undefined ? {} : { etag }) };
+  return json(200, response, etag === undefined ? {} : { etag });
 }
 
-const isOnlySecrets = ({ secrets = {}, ...others }: Body): boolean =>
+const isOnlySecrets = ({ secrets = {}, ...others }: ApplyConfigRequest): boolean =>
   Object.keys(secrets).length > 0 && Object.keys(others).length === 0;
 
-const invalid = (problems: readonly Finding[]): Problem =>
+const invalidDocumentProblem = (problems: readonly Finding[]): Problem =>
   problem(400, "the document is not valid, and nothing was changed; see problems", {
     reason: "invalid-document",
     problems,
   });
 
-/** As it was given, or the node's own with the blocks that were given. */
-function textOf({ services, body }: RouteContext<Body>): Result<string, Problem> {
+/** Returns the submitted document, or the node's current document with the submitted blocks merged in. */
+function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest>): Result<string, Problem> {
   const { document, blocks } = body;
   if ((document === undefined) === (blocks === undefined)) {
     return err(problem(400, "send either a document or blocks", { reason: "invalid-body" }));
   }
   if (blocks === undefined) return ok(document ?? "");
-  const own = services.state.baseline.get()?.document.text;
-  if (own === undefined) {
+  const currentText = services.state.baseline.get()?.document.text;
+  if (currentText === undefined) {
     return err(problem(409, "blocks are for a node in service; give this one a document", { reason: "no-baseline" }));
   }
   const { findings } = services.config.parse(blocks);
-  if (hasErrors(findings)) return err(invalid(findings));
-  const composed = withBlocks(own, blocks);
+  if (hasErrors(findings)) return err(invalidDocumentProblem(findings));
+  const composed = withBlocks(currentText, blocks);
   if (composed.ok) return composed;
   const { code } = composed.error;
   return err(problem(code === "blocks" ? 400 : 409, sentence(composed.error), { reason: code }));
 }
 
-/** No baseline yet: the document becomes source 1, and bootstrap is started again with it. */
-async function answerBeforeBootstrap(
-  context: RouteContext<Body>,
+/**
+ * Handles a document on a node without a baseline: it becomes the first-priority document source, and bootstrap is
+ * restarted with it.
+ */
+async function acceptBeforeBootstrap(
+  context: RouteContext<ApplyConfigRequest>,
   text: string,
   isDryRun: boolean,
 ): Promise<Reply<"applyConfig">> {
@@ -335,7 +351,7 @@ async function answerBeforeBootstrap(
     document?.role === undefined
       ? "the node goes on waiting for its role"
       : `the node becomes a ${document.role} of cluster ${document.cluster.name}`;
-  const answer: ApplyAnswer = {
+  const response: ApplyAnswer = {
     status: isDryRun ? "planned" : "applied",
     ...(document?.role === undefined ? {} : { role: document.role }),
     fields: [],
@@ -345,8 +361,9 @@ async function answerBeforeBootstrap(
     warnings: findings,
   };
   const { secrets = {} } = context.body;
-  if (isDryRun) return json(200, { ...answer, ...(document === undefined ? {} : await missingIn(services, document)) });
+  if (isDryRun)
+    return json(200, { ...response, ...(document === undefined ? {} : await missingIn(services, document)) });
   const refused = await acceptDocument(services, text, requester, "apply", secrets);
   const names = Object.keys(secrets);
-  return refused ?? json(200, names.length === 0 ? answer : { ...answer, secrets: names });
+  return refused ?? json(200, names.length === 0 ? response : { ...response, secrets: names });
 }

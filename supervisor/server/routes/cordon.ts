@@ -1,4 +1,4 @@
-/** Taking a node of the cluster out of use for a while, through one of its controllers. */
+/** Routes that cordon or drain a cluster node through one of the controllers. */
 import { z } from "zod";
 import { readNodes, setCordon } from "../../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../../k0s/nodes/model.ts";
@@ -21,7 +21,7 @@ const nodeSchema = z.strictObject({
     .optional()
     .meta({ description: "as Kubernetes calls it; default the controller itself, where it has a kubelet" }),
 });
-type Context = RouteContext<z.output<typeof nodeSchema>>;
+type NodeRouteContext = RouteContext<z.output<typeof nodeSchema>>;
 
 export const CORDON_ROUTES: readonly Route[] = [
   withBody({
@@ -37,7 +37,7 @@ export const CORDON_ROUTES: readonly Route[] = [
     ],
     schema: nodeSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: cordon,
+    run: handleCordon,
   }),
   withBody({
     id: "drain",
@@ -48,16 +48,16 @@ export const CORDON_ROUTES: readonly Route[] = [
     refuses: { 404: "the cluster has no such node" },
     schema: nodeSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: drain,
+    run: handleDrain,
   }),
 ];
 
-interface Target {
+interface TargetNode {
   readonly node: ClusterNode;
   readonly all: readonly ClusterNode[];
 }
 
-async function targetOf({ services, body }: Context): Promise<Result<Target, Problem>> {
+async function findTargetNode({ services, body }: NodeRouteContext): Promise<Result<TargetNode, Problem>> {
   const controller = onController(services);
   if (!controller.ok) return controller;
   const { document, baseline } = controller.value;
@@ -77,8 +77,8 @@ async function targetOf({ services, body }: Context): Promise<Result<Target, Pro
   return err(problem(404, `the cluster has no node ${name}; it has ${names}`, { reason: "unknown-node" }));
 }
 
-async function cordon(context: Context): Promise<Reply<"cordon">> {
-  const target = await targetOf(context);
+async function handleCordon(context: NodeRouteContext): Promise<Reply<"cordon">> {
+  const target = await findTargetNode(context);
   if (!target.ok) return target.error;
   const { node } = target.value;
   const { services, requester, query, note } = context;
@@ -94,14 +94,14 @@ async function cordon(context: Context): Promise<Reply<"cordon">> {
     );
   }
   const by = `${nameOf(requester)}${isTrue(query.get("upgrade")) ? FOR_UPGRADE : ""}`;
-  const done = await setCordon(services.host, node.name, isUndo ? undefined : by);
-  if (!done.ok) return problem(503, sentence(done.error), { reason: done.error.code });
+  const result = await setCordon(services.host, node.name, isUndo ? undefined : by);
+  if (!result.ok) return problem(503, sentence(result.error), { reason: result.error.code });
   note(`${node.name} ${isUndo ? "uncordoned" : "cordoned"}`);
   return json(200, { node: node.name, cordoned: !isUndo, changed: true } satisfies CordonAnswer);
 }
 
-async function drain(context: Context): Promise<Reply<"drain">> {
-  const target = await targetOf(context);
+async function handleDrain(context: NodeRouteContext): Promise<Reply<"drain">> {
+  const target = await findTargetNode(context);
   if (!target.ok) return target.error;
   const { node, all } = target.value;
   const { services, requester, note } = context;
@@ -110,15 +110,15 @@ async function drain(context: Context): Promise<Reply<"drain">> {
       reason: "nowhere-to-go",
     });
   }
-  const begun = beginDrain(services, node, requester);
-  if (begun.kind === "busy") {
-    return problem(409, begun.message, {
+  const started = beginDrain(services, node, requester);
+  if (started.kind === "busy") {
+    return problem(409, started.message, {
       reason: "busy",
-      operation: begun.operation,
+      operation: started.operation,
     });
   }
-  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
-  begun.ended.catch((thrown: unknown) => void process.stderr.write(`drain: ${String(thrown)}\n`));
-  note(`${node.name} drained by operation ${begun.operation}`);
-  return json(202, { draining: node.name, operation: begun.operation } satisfies DrainAnswer);
+  // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
+  started.ended.catch((thrown: unknown) => void process.stderr.write(`drain: ${String(thrown)}\n`));
+  note(`${node.name} drained by operation ${started.operation}`);
+  return json(202, { draining: node.name, operation: started.operation } satisfies DrainAnswer);
 }

@@ -16,7 +16,7 @@ const replaceSchema = z.strictObject({
   new: z.string().min(1),
   wipe: z.boolean().optional(),
 });
-type Body = z.output<typeof replaceSchema>;
+type ReplaceDiskRequest = z.output<typeof replaceSchema>;
 
 const addSchema = z.strictObject({
   document: z.string().meta({ description: "the one that the node runs, with new entries of disks, raid or luks" }),
@@ -34,7 +34,7 @@ export const DISK_ROUTES: readonly Route[] = [
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: replaceSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: replace,
+    run: handleReplaceDisk,
   }),
   withBody({
     id: "addStorage",
@@ -45,11 +45,16 @@ export const DISK_ROUTES: readonly Route[] = [
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: addSchema,
     limitBytes: DOCUMENT_BODY_BYTES,
-    run: add,
+    run: handleAddStorage,
   }),
 ];
 
-async function replace({ services, body, isDryRun, requester }: RouteContext<Body>): Promise<Reply<"replaceDisk">> {
+async function handleReplaceDisk({
+  services,
+  body,
+  isDryRun,
+  requester,
+}: RouteContext<ReplaceDiskRequest>): Promise<Reply<"replaceDisk">> {
   const request = { array: body.array, old: body.old, new: body.new, isWipeAllowed: body.wipe === true };
   const planned = await services.disks.plan(request);
   if (!planned.ok)
@@ -68,16 +73,16 @@ async function replace({ services, body, isDryRun, requester }: RouteContext<Bod
     warnings: findings,
   };
   if (isDryRun) return json(200, answer);
-  const begun = services.disks.begin(request, planned.value, requester);
-  if (begun.kind === "busy")
-    return problem(409, begun.message, {
+  const started = services.disks.begin(request, planned.value, requester);
+  if (started.kind === "busy")
+    return problem(409, started.message, {
       reason: "busy",
-      operation: begun.operation,
+      operation: started.operation,
     });
-  return json(202, { ...answer, status: "replacing", operation: begun.operation } satisfies ReplaceAnswer);
+  return json(202, { ...answer, status: "replacing", operation: started.operation } satisfies ReplaceAnswer);
 }
 
-async function add({
+async function handleAddStorage({
   services,
   body,
   isDryRun,
@@ -86,7 +91,7 @@ async function add({
   const { diskAdditions } = services;
   if (diskAdditions === undefined)
     return problem(409, "storage is added only to a node that runs from its own disk", { reason: "not-a-node" });
-  // While one runs, its disks are half made, and a plan would speak of that.
+  // A running operation may have left its disks half set up, which would distort the plan.
   const running = services.state.operations.running();
   if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
   const planned = await diskAdditions.plan({ text: body.document, isOwnLost: body.wipeOwn === true });

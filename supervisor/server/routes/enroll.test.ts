@@ -25,39 +25,39 @@ beforeAll(async () => {
 
 const enroll = (api: FakeApi, json: object): Promise<FakeAnswer> =>
   api.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json });
-const reasonOf = async (answer: Promise<FakeAnswer>): Promise<readonly unknown[]> => {
-  const { status, json } = await answer;
+const statusAndReason = async (response: Promise<FakeAnswer>): Promise<readonly unknown[]> => {
+  const { status, json } = await response;
   return [status, json["reason"]];
 };
-const isUntouched = ({ state, fake }: FakeApi): void => {
+const expectUnclaimed = ({ state, fake }: FakeApi): void => {
   expect(state.claim.get()).toBeUndefined();
   expect(fake.text("/etc/corium/config.yaml")).toBeUndefined();
 };
 
-test("the code is 0600 in /run, eight symbols without look-alikes", async () => {
+test("stores the claim code in /run with mode 0600, as eight unambiguous characters", async () => {
   const { fake } = await fakeApi();
   expect(fakeCode(fake)).toMatch(/^[0-9A-HJKMNP-TV-Z]{4}-[0-9A-HJKMNP-TV-Z]{4}$/);
   expect(fake.node("/run/corium/enrolment.json")?.mode).toBe(0o600);
 });
 
-test("the right code and a CA claim the node, once; the code leaves the console and bootstrap is started", async () => {
+test("the right code and a CA claim the node once, remove the code and start bootstrap", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake).toLowerCase().replace("-", " - ");
-  const answer = await enroll(api, { code, operatorCA });
-  expect([answer.status, answer.json]).toEqual([
+  const response = await enroll(api, { code, operatorCA });
+  expect([response.status, response.json]).toEqual([
     200,
     { enrolled: true, operatorCA: fingerprintOfPem(operatorCA) ?? "" },
   ]);
   expect(api.state.claim.get()).toMatchObject({ by: "enroll" });
   expect(api.fake.text("/run/corium/enrolment.json")).toBeUndefined();
   expect(api.pokes.count).toBe(1);
-  expect(await reasonOf(enroll(api, { code, operatorCA: otherCA }))).toEqual([409, "claimed"]);
+  expect(await statusAndReason(enroll(api, { code, operatorCA: otherCA }))).toEqual([409, "claimed"]);
   const log = JSON.stringify([api.state.audit.last(), api.state.events.last()]);
   expect(log).toContain("claimed");
   expect(log).not.toContain(fakeCode(api.fake) === "" ? code : "");
 });
 
-test("--wipe-own is agreed to by the one who claims, and by nobody who does not", async () => {
+test("records --wipe-own consent only for a successful claim that includes it", async () => {
   const api = await fakeApi();
   await enroll(api, { code: "WRONG", operatorCA, wipeOwn: true });
   await enroll(api, { code: fakeCode(api.fake), operatorCA: "no CA", wipeOwn: true });
@@ -71,37 +71,38 @@ test("--wipe-own is agreed to by the one who claims, and by nobody who does not"
   expect(consentOf(second.state)).toBeUndefined();
 });
 
-test("two at once: exactly one wins", async () => {
+test("accepts exactly one of two concurrent claims", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake);
-  const answers = await Promise.all([enroll(api, { code, operatorCA }), enroll(api, { code, operatorCA: otherCA })]);
-  expect(answers.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 409]);
-  const winner = answers.find(({ status }) => status === 200)?.json["operatorCA"];
+  const responses = await Promise.all([enroll(api, { code, operatorCA }), enroll(api, { code, operatorCA: otherCA })]);
+  expect(responses.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 409]);
+  const winner = responses.find(({ status }) => status === 200)?.json["operatorCA"];
   expect(api.state.claim.get()?.fingerprint).toBe(String(winner));
 });
 
-test("the document of a claim that came second was carried out under the first one's CA", async () => {
+test("keeps only the document of the claim that wins a race", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake);
   const documents = ["role: single\ncluster: {name: first}\n", "role: single\ncluster: {name: second}\n"];
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     documents.map((document, at) => enroll(api, { code, operatorCA: at === 0 ? operatorCA : otherCA, document })),
   );
-  const winner = answers.findIndex(({ status }) => status === 200);
-  expect(answers.filter(({ status }) => status === 409)).toHaveLength(1);
+  const winner = responses.findIndex(({ status }) => status === 200);
+  expect(responses.filter(({ status }) => status === 409)).toHaveLength(1);
   expect(api.fake.text("/etc/corium/config.yaml")).toBe(documents[winner] ?? "");
   expect(api.state.documents.latest()?.text).toBe(documents[winner] ?? "");
 });
 
 describe("the throttle", () => {
-  test("five wrong codes, then one try in ten seconds for all together, and never closed", async () => {
+  test("allows five wrong codes, then one attempt per ten seconds for all callers, and never locks out", async () => {
     const api = await fakeApi();
     const code = fakeCode(api.fake);
-    // A script that forgot it does not use up the tries of whoever has it.
-    for (let at = 0; at < 9; at += 1) expect(await reasonOf(enroll(api, { operatorCA }))).toEqual([401, "no-code"]);
+    // A script that omits the code must not use up the attempts of someone who has it.
+    for (let at = 0; at < 9; at += 1)
+      expect(await statusAndReason(enroll(api, { operatorCA }))).toEqual([401, "no-code"]);
     for (let at = 0; at < 5; at += 1)
-      expect(await reasonOf(enroll(api, { code: "AAAA-AAAA", operatorCA }))).toEqual([401, "wrong-code"]);
-    expect(await reasonOf(enroll(api, { code, operatorCA }))).toEqual([429, "throttled"]);
+      expect(await statusAndReason(enroll(api, { code: "AAAA-AAAA", operatorCA }))).toEqual([401, "wrong-code"]);
+    expect(await statusAndReason(enroll(api, { code, operatorCA }))).toEqual([429, "throttled"]);
     await api.fake.clock.sleep(10_000);
     const both = await Promise.all([enroll(api, { code: "BBBB", operatorCA }), enroll(api, { code, operatorCA })]);
     expect(both.map(({ status }) => status)).toEqual([401, 429]);
@@ -109,7 +110,7 @@ describe("the throttle", () => {
     expect((await enroll(api, { code, operatorCA })).status).toBe(200);
   });
 
-  test("restarting the daemon mints no second code and forgives nothing (5 wrong, restart, wrong)", async () => {
+  test("keeps the code and the attempt count across a daemon restart, but not across a reboot", async () => {
     const api = await fakeApi();
     const code = fakeCode(api.fake);
     for (let at = 0; at < 5; at += 1) await enroll(api, { code: "x", operatorCA });
@@ -124,82 +125,88 @@ describe("the throttle", () => {
     expect((await rebooted.value.attempt(fakeCode(api.fake))).kind).toBe("right");
   });
 
-  test("tries that arrive together are counted one by one", async () => {
+  test("counts concurrent attempts individually", async () => {
     const api = await fakeApi();
-    const answers = await Promise.all(Array.from({ length: 40 }, () => enroll(api, { code: "nope", operatorCA })));
-    expect(answers.filter(({ status }) => status === 401)).toHaveLength(5);
-    expect(answers.filter(({ status }) => status === 429)).toHaveLength(35);
+    const responses = await Promise.all(Array.from({ length: 40 }, () => enroll(api, { code: "nope", operatorCA })));
+    expect(responses.filter(({ status }) => status === 401)).toHaveLength(5);
+    expect(responses.filter(({ status }) => status === 429)).toHaveLength(35);
   });
 });
 
-test("nothing of the body is judged before the code", async () => {
+test("checks the code before validating the rest of the body", async () => {
   const api = await fakeApi();
-  expect(await reasonOf(enroll(api, { code: "wrong", operatorCA: 7, extra: true }))).toEqual([401, "wrong-code"]);
-  expect(await reasonOf(enroll(api, { operatorCA: 7 }))).toEqual([401, "no-code"]);
-  expect(await reasonOf(enroll(api, { code: fakeCode(api.fake), operatorCA, extra: 1 }))).toEqual([
+  expect(await statusAndReason(enroll(api, { code: "wrong", operatorCA: 7, extra: true }))).toEqual([
+    401,
+    "wrong-code",
+  ]);
+  expect(await statusAndReason(enroll(api, { operatorCA: 7 }))).toEqual([401, "no-code"]);
+  expect(await statusAndReason(enroll(api, { code: fakeCode(api.fake), operatorCA, extra: 1 }))).toEqual([
     400,
     "invalid-body",
   ]);
-  isUntouched(api);
+  expectUnclaimed(api);
 });
 
-test("what is no CA leaves the node unclaimed; a private key is called compromised", async () => {
+test("rejects a non-CA certificate, a private key and an expired CA, and stays unclaimed", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake);
-  expect(await reasonOf(enroll(api, { code, operatorCA: clientPem }))).toEqual([400, "ca-not-ca"]);
-  expect(await reasonOf(enroll(api, { code, operatorCA: operatorCA + caKey }))).toEqual([400, "ca-private-key"]);
+  expect(await statusAndReason(enroll(api, { code, operatorCA: clientPem }))).toEqual([400, "ca-not-ca"]);
+  expect(await statusAndReason(enroll(api, { code, operatorCA: operatorCA + caKey }))).toEqual([400, "ca-private-key"]);
   api.fake.setNow(NOW + 11 * 366 * 86_400_000);
-  expect(await reasonOf(enroll(api, { code, operatorCA }))).toEqual([400, "ca-expired"]);
-  isUntouched(api);
+  expect(await statusAndReason(enroll(api, { code, operatorCA }))).toEqual([400, "ca-expired"]);
+  expectUnclaimed(api);
 });
 
-describe("a document sent along", () => {
-  test("is validated first, and a bad one leaves the node unclaimed", async () => {
+describe("a document sent with the claim", () => {
+  test("is validated first, and an invalid one leaves the node unclaimed", async () => {
     const api = await fakeApi();
     const code = fakeCode(api.fake);
     const bad = await enroll(api, { code, operatorCA, document: "role: king\n" });
     expect([bad.status, bad.json["reason"]]).toEqual([400, "invalid-document"]);
-    isUntouched(api);
+    expectUnclaimed(api);
     expect((await enroll(api, { code, operatorCA, document: "role: single\n" })).status).toBe(200);
     expect(api.fake.text("/etc/corium/config.yaml")).toBe("role: single\n");
     expect(api.state.documents.latest()?.origin).toBe("enroll");
   });
 
-  test("may not name another CA than the one that claims", async () => {
+  test("must not name a different CA than the claim", async () => {
     const api = await fakeApi();
     const code = fakeCode(api.fake);
-    const naming = (pem: string): string =>
+    const documentWithCa = (pem: string): string =>
       `role: single\napi:\n  operatorCA: |\n${pem
         .trim()
         .split("\n")
         .map((line) => `    ${line}\n`)
         .join("")}`;
-    expect(await reasonOf(enroll(api, { code, operatorCA, document: naming(otherCA) }))).toEqual([400, "other-ca"]);
-    isUntouched(api);
-    expect((await enroll(api, { code, operatorCA, document: naming(operatorCA) })).status).toBe(200);
+    expect(await statusAndReason(enroll(api, { code, operatorCA, document: documentWithCa(otherCA) }))).toEqual([
+      400,
+      "other-ca",
+    ]);
+    expectUnclaimed(api);
+    expect((await enroll(api, { code, operatorCA, document: documentWithCa(operatorCA) })).status).toBe(200);
   });
 
-  test("is on disk before the claim is: power lost in between leaves no claim without its document", async () => {
+  test("is written before the claim, so a power loss cannot leave a claim without its document", async () => {
     const api = await fakeApi();
     const code = fakeCode(api.fake);
     api.fake.dieAt(2, "before");
     await enroll(api, { code, operatorCA, document: "role: single\n" });
-    isUntouched(api);
+    expectUnclaimed(api);
   });
 });
 
-test("a node that would bootstrap at once is not claimed without a word", async () => {
+test("requires acknowledgement to claim a node that would bootstrap immediately", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake);
   api.own = { kind: "found", text: "role: single\nnode: {name: n7}\ncluster: {name: shop}\n", origin: "config.yaml" };
   const refused = await enroll(api, { code, operatorCA });
   expect([refused.status, refused.json["reason"]]).toEqual([409, "would-bootstrap"]);
   for (const word of ["single", "n7", "shop"]) expect(refused.json["error"]).toContain(word);
-  isUntouched(api);
+  expectUnclaimed(api);
   expect((await enroll(api, { code, operatorCA, acknowledge: true })).status).toBe(200);
 });
 
-test("a member of a cluster can't be claimed over the network", async () => {
+test("refuses to claim a cluster member over the network", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake);
   const document = api.state.documents.add({
@@ -220,11 +227,11 @@ test("a member of a cluster can't be claimed over the network", async () => {
     rendered: {},
     atMs: 1,
   });
-  expect(await reasonOf(enroll(api, { code, operatorCA }))).toEqual([409, "in-service"]);
-  isUntouched(api);
+  expect(await statusAndReason(enroll(api, { code, operatorCA }))).toEqual([409, "in-service"]);
+  expectUnclaimed(api);
 });
 
-test("one that was re-keyed at its console is claimed by code again; its document's CA does not, and nothing else changes", async () => {
+test("lets a node that was re-keyed at its console be claimed by code again, and changes nothing else", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake);
   const document = api.state.documents.add({
@@ -249,54 +256,54 @@ test("one that was re-keyed at its console is claimed by code again; its documen
   api.state.claim.record({ operatorCA: otherCA, fingerprint: "SHA256:lost", atMs: 1, by: "document" });
   expect(reKey(api.state, 2).ok).toBe(true);
   api.own = { kind: "found", text: "role: single\n", origin: "x" };
-  expect(await reasonOf(enroll(api, { code: "WRONG", operatorCA }))).toEqual([401, "wrong-code"]);
+  expect(await statusAndReason(enroll(api, { code: "WRONG", operatorCA }))).toEqual([401, "wrong-code"]);
   for (const more of [{ document: "role: worker\n" }, { wipeOwn: true }]) {
-    expect(await reasonOf(enroll(api, { code, operatorCA, ...more }))).toEqual([409, "in-service"]);
+    expect(await statusAndReason(enroll(api, { code, operatorCA, ...more }))).toEqual([409, "in-service"]);
   }
-  isUntouched(api);
+  expectUnclaimed(api);
   expect((await enroll(api, { code, operatorCA })).status).toBe(200);
   expect(api.state.claim.get()?.fingerprint).toBe(fingerprintOfPem(operatorCA) ?? "");
   expect([isReKeyed(api.state), api.pokes.count]).toEqual([false, 0]);
   expect(api.state.baseline.get()).toEqual(baseline);
-  expect(await reasonOf(enroll(api, { code, operatorCA: otherCA }))).toEqual([409, "claimed"]);
+  expect(await statusAndReason(enroll(api, { code, operatorCA: otherCA }))).toEqual([409, "claimed"]);
 });
 
-test("nor one whose k0s was started, however bootstrap ended; and a document does not come between", async () => {
+test("refuses a claim once k0s has been started, and a claim with a document while bootstrap runs", async () => {
   const api = await fakeApi();
   const code = fakeCode(api.fake);
   api.bootstrap = "running";
-  expect(await reasonOf(enroll(api, { code, operatorCA, document: "role: single\n" }))).toEqual([409, "busy"]);
-  const begun = api.state.operations.begin({
+  expect(await statusAndReason(enroll(api, { code, operatorCA, document: "role: single\n" }))).toEqual([409, "busy"]);
+  const started = api.state.operations.begin({
     kind: "bootstrap",
     requester: { kind: "document" },
     version: "1",
     steps: [{ id: "k0s:start", title: "start k0s", state: "pending" }],
     atMs: 1,
   });
-  if (!begun.ok) throw new Error("busy");
-  api.state.operations.step(begun.value.id, { id: "k0s:start", title: "start k0s", state: "running" }, 2);
-  // Gone on with after a power cut: its steps are planned anew.
-  api.state.operations.plan(begun.value.id, begun.value.steps, 3);
-  api.state.operations.end(begun.value.id, { phase: "failed" }, 3);
-  expect(await reasonOf(enroll(api, { code, operatorCA }))).toEqual([409, "in-service"]);
-  isUntouched(api);
+  if (!started.ok) throw new Error("busy");
+  api.state.operations.step(started.value.id, { id: "k0s:start", title: "start k0s", state: "running" }, 2);
+  // Bootstrap resumes after a power loss and plans its steps again.
+  api.state.operations.plan(started.value.id, started.value.steps, 3);
+  api.state.operations.end(started.value.id, { phase: "failed" }, 3);
+  expect(await statusAndReason(enroll(api, { code, operatorCA }))).toEqual([409, "in-service"]);
+  expectUnclaimed(api);
 });
 
-describe("power lost at any call of the host", () => {
-  test("leaves a node that is unclaimed, or claimed with the document that came along", async () => {
+describe("a power loss at any host call", () => {
+  test("leaves the node either unclaimed or claimed with the submitted document", async () => {
     let calls = 1;
     for (; ; calls += 1) {
       for (const when of ["before", "after"] as const) {
         const api = await fakeApi();
         const code = fakeCode(api.fake);
         api.fake.dieAt(calls, when);
-        const answer = await enroll(api, { code, operatorCA, document: "role: single\n" });
+        const response = await enroll(api, { code, operatorCA, document: "role: single\n" });
         api.fake.boot();
         const isClaimed = api.state.claim.get() !== undefined;
-        // What was answered is on disk; a claim never comes without its document.
-        if (answer.status === 200) expect(isClaimed).toBe(true);
+        // A successful response means the claim is on disk, and a claim never exists without its document.
+        if (response.status === 200) expect(isClaimed).toBe(true);
         if (isClaimed) expect(api.fake.text("/etc/corium/config.yaml")).toBe("role: single\n");
-        if (answer.status === 200) {
+        if (response.status === 200) {
           expect(calls).toBeGreaterThan(2);
           if (when === "after") return;
         }
@@ -305,7 +312,7 @@ describe("power lost at any call of the host", () => {
   });
 });
 
-test("insecure: no code is asked for, none is shown, and the claim says so for ever", async () => {
+test("in insecure mode, needs and shows no code, and records the claim as insecure", async () => {
   const api = await fakeApi();
   await api.enrolment.setInsecure(true);
   expect(fakeCode(api.fake)).toBe("");

@@ -1,4 +1,6 @@
-/** Claiming: giving an unowned node the CA whose operators it obeys. One way. */
+/**
+ * Enrollment claims an unowned node by giving it the CA whose operators it will trust. This route cannot undo a claim.
+ */
 import { z } from "zod";
 
 import type { Document } from "../../../config/document.ts";
@@ -41,55 +43,55 @@ export const enrollSchema = z.strictObject({
   operatorCA: z.string(),
   document: z.string().optional(),
   acknowledge: z.boolean().optional(),
-  /** What this node itself made may be lost, once, where its document says wipe. */
+  /** Consents once to wiping data that this node itself created, wherever its document says wipe. */
   wipeOwn: z.boolean().optional(),
   secrets: secretsSchema.optional(),
 });
-type Body = z.output<typeof enrollSchema>;
+type EnrollRequest = z.output<typeof enrollSchema>;
 
-/** Wrong codes in the audit, so that guessing can't fill the disk; the count goes on in the throttle. */
+/** Only this many wrong codes are audited, so that guessing cannot fill the disk. The throttle keeps counting. */
 const AUDITED_WRONG_CODES = 100;
-const wrongCodes = new WeakMap<ApiServices, number>();
+const wrongCodeCounts = new WeakMap<ApiServices, number>();
 
-export async function enroll(services: ApiServices, asked: Asked, wire: Wire): Promise<Reply<"enroll">> {
+export async function enroll(services: ApiServices, request: Asked, wire: Wire): Promise<Reply<"enroll">> {
   const { state, enrolment } = services;
   if (services.stateProblem !== undefined) {
     return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
   }
-  const taken = refuseTaken(state);
-  if (taken !== undefined) return taken;
+  const refusal = refuseIfClaimed(state);
+  if (refusal !== undefined) return refusal;
   if (enrolment === undefined) return problem(409, "this node can't be claimed now", { reason: "not-claimable" });
 
-  const read = await readJsonBody(asked, wire, DOCUMENT_BODY_BYTES);
-  if (!read.ok) return read.error;
-  const refused = await checkCode(services, enrolment, read.value, wire);
+  const rawBody = await readJsonBody(request, wire, DOCUMENT_BODY_BYTES);
+  if (!rawBody.ok) return rawBody.error;
+  const refused = await checkCode(services, enrolment, rawBody.value, wire);
   if (refused !== undefined) return refused;
-  const checked = checkBody(enrollSchema, read.value);
+  const checked = checkBody(enrollSchema, rawBody.value);
   if (!checked.ok) return checked.error;
-  const body = checked.value as Body;
-  // Looked at again: another claim may have come first, and the document of the one that lost must not be written.
+  const body = checked.value as EnrollRequest;
+  // Check again under the lock: another claim may have won, and the loser's document must not be written.
   return oneAtATime(services, async () => {
-    const late = refuseTaken(state);
-    if (late !== undefined) return late;
-    // First: whether a CA or a document is valid hangs on it.
-    const time = asked.header(TIME_HEADER);
-    if (time !== undefined && !hasUsedItsTime(state)) {
+    const lateRefusal = refuseIfClaimed(state);
+    if (lateRefusal !== undefined) return lateRefusal;
+    // Set the clock first, because the validity of the CA and the document depends on it.
+    const time = request.header(TIME_HEADER);
+    if (time !== undefined && !hasReliedOnClock(state)) {
       await takeClaimersTime(services, time, `who claims it from ${wire.address}`);
     }
-    return claim(services, enrolment, body, wire);
+    return claimNode(services, enrolment, body, wire);
   });
 }
 
-function refuseTaken(state: ApiServices["state"]): Problem | undefined {
+function refuseIfClaimed(state: ApiServices["state"]): Problem | undefined {
   if (state.claim.get() !== undefined) return CLAIMED;
-  // Invariant 2: what is in a cluster can't be claimed over the network, unless somebody at its console said so.
-  if (!isMember(state) || isReKeyed(state)) return undefined;
+  // Invariant 2: a cluster member cannot be claimed over the network unless it was re-keyed at its console.
+  if (!isClusterMember(state) || isReKeyed(state)) return undefined;
   return problem(409, "this node is in service and can't be claimed any more; use its console, or reset it", {
     reason: "in-service",
   });
 }
 
-/** Before anything else of the body is looked at. */
+/** Checks the claim code. This must happen before anything else in the body is validated. */
 async function checkCode(
   services: ApiServices,
   enrolment: Enrolment,
@@ -97,9 +99,10 @@ async function checkCode(
   wire: Wire,
 ): Promise<Problem | undefined> {
   if (enrolment.isInsecure()) return undefined;
-  const given = codeSchema.safeParse(body);
-  const code = (given.success ? given.data.code : undefined) ?? "";
-  // No guess, so it does not count as one: a script that forgot it would use up the tries of whoever has it.
+  const parsed = codeSchema.safeParse(body);
+  const code = (parsed.success ? parsed.data.code : undefined) ?? "";
+  // A missing code is not counted as a guess, or a script that omits it would use up the attempts of someone who has
+  // it.
   if (code.trim() === "")
     return problem(401, "the code is missing; it is on the node's console", { reason: "no-code" });
   const attempt = await enrolment.attempt(code);
@@ -113,24 +116,32 @@ async function checkCode(
       { "retry-after": String(seconds) },
     );
   }
-  const count = (wrongCodes.get(services) ?? 0) + 1;
-  wrongCodes.set(services, count);
-  if (count <= AUDITED_WRONG_CODES) audit(services, strangerAt(wire), 401, "wrong-code");
+  const count = (wrongCodeCounts.get(services) ?? 0) + 1;
+  wrongCodeCounts.set(services, count);
+  if (count <= AUDITED_WRONG_CODES) auditEnrollment(services, anonymousRequester(wire), 401, "wrong-code");
   return problem(401, "the code is wrong; it is on the node's console", { reason: "wrong-code" });
 }
 
-/** From the moment that k0s is first started, not only once bootstrap is over. */
-function isMember(state: ApiServices["state"]): boolean {
+/** A node counts as a cluster member from the first start of k0s, not only once bootstrap has finished. */
+function isClusterMember(state: ApiServices["state"]): boolean {
   if (state.baseline.get() !== undefined || state.meta.get("in-service-at-ms") !== undefined) return true;
   return state.operations.hasBegun("k0s:start");
 }
 
-/** Certificates may have been made by its clock, which then jumps only when somebody wants just that. */
-const hasUsedItsTime = (state: ApiServices["state"]): boolean =>
-  isMember(state) ||
+/**
+ * Returns true if certificates may have been issued with this node's clock. After that, the clock is changed only on
+ * explicit request.
+ */
+const hasReliedOnClock = (state: ApiServices["state"]): boolean =>
+  isClusterMember(state) ||
   (state.operations.running()?.steps.some(({ id, state: at }) => id === "clock" && at === "done") ?? false);
 
-async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wire: Wire): Promise<Reply<"enroll">> {
+async function claimNode(
+  services: ApiServices,
+  enrolment: Enrolment,
+  body: EnrollRequest,
+  wire: Wire,
+): Promise<Reply<"enroll">> {
   const { state, host } = services;
   const nowMs = host.clock.nowMs();
   const authority = checkAuthority(body.operatorCA, Math.max(nowMs, state.meta.timeFloorMs()));
@@ -152,7 +163,7 @@ async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wi
       { reason: "busy" },
     );
   }
-  const isReclaimed = isMember(state);
+  const isReclaimed = isClusterMember(state);
   if (isReclaimed && (body.document !== undefined || body.wipeOwn === true || body.secrets !== undefined)) {
     return problem(409, "this node is in service: claim it without a document, then `cctl apply` one", {
       reason: "in-service",
@@ -160,16 +171,16 @@ async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wi
   }
   const refusedSecrets = refuseSecrets(body.secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
-  const own = isReclaimed ? undefined : await checkOwnDocument(services, body);
-  if (own !== undefined) return own;
-  const sent = checkSentDocument(services, body, authority.value);
-  if (!sent.ok) return sent.error;
-  const lockOut = refuseLockOut(sent.value, wire);
+  const ownDocumentRefusal = isReclaimed ? undefined : await checkOwnDocument(services, body);
+  if (ownDocumentRefusal !== undefined) return ownDocumentRefusal;
+  const sentDocument = checkSentDocument(services, body, authority.value);
+  if (!sentDocument.ok) return sentDocument.error;
+  const lockOut = refuseLockOut(sentDocument.value, wire);
   if (lockOut !== undefined) return lockOut;
 
   const { pem, fingerprint } = authority.value;
   const requester: Requester = { kind: "operator", name: "", role: "admin", fingerprint, address: wire.address };
-  // Before the document: whoever reads it finds them.
+  // Store the secrets before the document, so that whoever reads the document finds them.
   const stored = await storeSecrets(host, body.secrets ?? {});
   if (!stored.ok) return problem(503, sentence(stored.error), { reason: "not-written" });
   if (body.document !== undefined) {
@@ -199,21 +210,21 @@ async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wi
     return claimed;
   });
   if (!recorded.ok) return CLAIMED;
-  audit(services, requester, 200, isInsecure ? "claimed-insecurely" : "claimed");
-  // The claim stands whatever comes of these: the code is no use any more, and bootstrap looks again at each boot.
+  auditEnrollment(services, requester, 200, isInsecure ? "claimed-insecurely" : "claimed");
+  // The claim holds even if these steps fail: the code is useless now, and bootstrap checks again at every boot.
   await enrolment.close();
   if (!isReclaimed) await services.bootstrap.poke();
   const operation = state.operations.running()?.id;
-  const answer: EnrollAnswer = {
+  const response: EnrollAnswer = {
     enrolled: true,
     operatorCA: fingerprint,
     ...(operation === undefined ? {} : { operation }),
   };
-  return json(200, answer);
+  return json(200, response);
 }
 
-/** A node that would bootstrap at once from its own document is not claimed without saying so. */
-async function checkOwnDocument(services: ApiServices, body: Body): Promise<Problem | undefined> {
+/** Requires acknowledgement if the node would bootstrap from its own document as soon as it is claimed. */
+async function checkOwnDocument(services: ApiServices, body: EnrollRequest): Promise<Problem | undefined> {
   if (body.document !== undefined || body.acknowledge === true) return undefined;
   const own = await services.config.findOwn();
   if (own.kind !== "found") return undefined;
@@ -229,7 +240,7 @@ async function checkOwnDocument(services: ApiServices, body: Body): Promise<Prob
 
 function checkSentDocument(
   services: ApiServices,
-  body: Body,
+  body: EnrollRequest,
   authority: Authority,
 ): Result<Document | undefined, Problem> {
   if (body.document === undefined) return ok(undefined);
@@ -256,7 +267,7 @@ function checkSentDocument(
   );
 }
 
-const strangerAt = (wire: Wire): Requester => ({
+const anonymousRequester = (wire: Wire): Requester => ({
   kind: "operator",
   name: "",
   role: "readonly",
@@ -264,7 +275,7 @@ const strangerAt = (wire: Wire): Requester => ({
   address: wire.address,
 });
 
-function audit(services: ApiServices, requester: Requester, status: number, outcome: string): void {
+function auditEnrollment(services: ApiServices, requester: Requester, status: number, outcome: string): void {
   services.state.audit.add({
     atMs: services.host.clock.nowMs(),
     requester,

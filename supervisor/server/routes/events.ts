@@ -10,7 +10,7 @@ import { parseSince } from "../since.ts";
 import type { Problem } from "../problem.ts";
 
 const POLL_MS = 500;
-const PAGE = 1_000;
+const PAGE_SIZE = 1_000;
 const MAX_LIMIT = 10_000;
 
 const QUERY: NonNullable<Route["query"]> = [
@@ -19,7 +19,7 @@ const QUERY: NonNullable<Route["query"]> = [
   {
     name: "limit",
     type: "integer",
-    description: `at most 1 to ${MAX_LIMIT}; without since and after the newest, by default ${PAGE}`,
+    description: `at most 1 to ${MAX_LIMIT}; without since and after the newest, by default ${PAGE_SIZE}`,
   },
   { name: "follow", type: "boolean", description: "true: go on as more comes" },
   HEARTBEAT_QUERY,
@@ -33,7 +33,7 @@ export const EVENT_ROUTES: readonly Route[] = [
     role: "readonly",
     summary: "what happened",
     query: QUERY,
-    run: (context) => lines(context, context.services.state.events),
+    run: (context) => streamRecords(context, context.services.state.events),
   },
   {
     id: "listAudit",
@@ -42,17 +42,17 @@ export const EVENT_ROUTES: readonly Route[] = [
     role: "admin",
     summary: "who asked for what and what came of it",
     query: QUERY,
-    run: (context) => lines(context, context.services.state.audit),
+    run: (context) => streamRecords(context, context.services.state.audit),
   },
 ];
 
-interface Log<T> {
+interface RecordLog<T> {
   since(seq: number, limit?: number): readonly T[];
   last(limit?: number): readonly T[];
 }
 
-interface Wanted {
-  /** Undefined: the newest. */
+interface RecordQuery {
+  /** The sequence number to start after. Undefined selects the newest records. */
   readonly after: number | undefined;
   readonly fromMs: number | undefined;
   readonly limit: number | undefined;
@@ -61,7 +61,7 @@ interface Wanted {
 
 const isSeq = (text: string | null): boolean => /^\d{1,15}$/.test(text ?? "");
 
-function readWanted({ query, services }: RouteContext): Result<Wanted, Problem> {
+function parseRecordQuery({ query, services }: RouteContext): Result<RecordQuery, Problem> {
   const [since, after] = [query.get("since"), query.get("after")];
   const fromMs = since === null ? undefined : parseSince(since, services.host.clock.nowMs());
   if (since !== null && !isSeq(since) && fromMs === undefined) {
@@ -79,34 +79,34 @@ function readWanted({ query, services }: RouteContext): Result<Wanted, Problem> 
   });
 }
 
-function lines<T extends EventRecord | AuditRecord>(
+function streamRecords<T extends EventRecord | AuditRecord>(
   context: RouteContext,
-  log: Log<T>,
+  log: RecordLog<T>,
 ): Answer<"lines", T | StreamMark> | Problem {
-  const wanted = readWanted(context);
-  if (!wanted.ok) return wanted.error;
-  const { after, limit } = wanted.value;
-  // Before the 200, so that a database that can't be read is a 503.
-  const first = after === undefined ? log.last(limit ?? PAGE) : log.since(after, PAGE);
-  return streamOf(context, pages(context, log, wanted.value, first));
+  const options = parseRecordQuery(context);
+  if (!options.ok) return options.error;
+  const { after, limit } = options.value;
+  // Read the first page before sending the 200, so that an unreadable database gives a 503.
+  const first = after === undefined ? log.last(limit ?? PAGE_SIZE) : log.since(after, PAGE_SIZE);
+  return streamOf(context, readPages(context, log, options.value, first));
 }
 
-/** Times are compared row by row: a clock that was set back leaves them out of order. */
-async function* pages<T extends EventRecord | AuditRecord>(
+/** Filters by time row by row, because timestamps are out of order after the clock has been set back. */
+async function* readPages<T extends EventRecord | AuditRecord>(
   { services, wire }: RouteContext,
-  log: Log<T>,
-  { after, fromMs = 0, limit = Infinity, isFollowing }: Wanted,
+  log: RecordLog<T>,
+  { after, fromMs = 0, limit = Infinity, isFollowing }: RecordQuery,
   first: readonly T[],
 ): AsyncGenerator<Found<T>> {
   let seq = after ?? 0;
-  let left = after === undefined && isFollowing ? Infinity : limit;
-  for (let page = first; ; page = log.since(seq, PAGE)) {
-    const found = page.filter(({ atMs }) => atMs >= fromMs).slice(0, left);
-    left -= found.length;
-    seq = (left === 0 ? found : page).at(-1)?.seq ?? seq;
-    const isAll = after === undefined || page.length < PAGE;
-    yield { lines: found, after: String(seq), isLast: left === 0 || (isAll && !isFollowing) };
-    await services.host.clock.sleep(page.length < PAGE ? POLL_MS : 0, wire.signal());
+  let remaining = after === undefined && isFollowing ? Infinity : limit;
+  for (let page = first; ; page = log.since(seq, PAGE_SIZE)) {
+    const found = page.filter(({ atMs }) => atMs >= fromMs).slice(0, remaining);
+    remaining -= found.length;
+    seq = (remaining === 0 ? found : page).at(-1)?.seq ?? seq;
+    const isCaughtUp = after === undefined || page.length < PAGE_SIZE;
+    yield { lines: found, after: String(seq), isLast: remaining === 0 || (isCaughtUp && !isFollowing) };
+    await services.host.clock.sleep(page.length < PAGE_SIZE ? POLL_MS : 0, wire.signal());
     if (wire.signal().aborted) return;
   }
 }

@@ -1,4 +1,7 @@
-/** Controllers from before a restore: the greeting that makes them stand down, and the operator's word against it. */
+/**
+ * Routes for controllers whose data predates a restore: the peer message that fences them, and the operator's request
+ * to unfence one.
+ */
 import { nameOf } from "../../../state/requester.ts";
 import { GREETING_BYTES } from "../../restore/greeting.ts";
 import type { Asked } from "../asked.ts";
@@ -16,22 +19,25 @@ export const FORMER_ROUTES: readonly Route[] = [
     path: "/v1/restore/overrule",
     role: "admin",
     summary: "on a controller that stood down for a restore elsewhere: start k0s with its old data after all",
-    run: overrule,
+    run: handleUnfence,
   },
 ];
 
-/** Its caller is a node, which has no operator's certificate. One refusal for all, so that a stranger learns nothing. */
-export async function greeting({ standDown }: ApiServices, asked: Asked, wire: Wire): Promise<Reply<"greet">> {
-  const body = await readJsonBody(asked, wire, GREETING_BYTES);
+/**
+ * Handles a restore check from another node, which has no operator certificate. Every failure gets the same response,
+ * so that an unknown caller learns nothing.
+ */
+export async function greeting({ standDown }: ApiServices, request: Asked, wire: Wire): Promise<Reply<"greet">> {
+  const body = await readJsonBody(request, wire, GREETING_BYTES);
   if (!body.ok) return body.error;
-  const answer = await standDown?.answer(body.value);
-  return answer === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : json(200, answer);
+  const reply = await standDown?.answer(body.value);
+  return reply === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : json(200, reply);
 }
 
-async function overrule({ services, requester }: RouteContext): Promise<Reply<"overruleRestore">> {
+async function handleUnfence({ services, requester }: RouteContext): Promise<Reply<"overruleRestore">> {
   if (services.standDown === undefined) return problem(409, "this is no node in service", { reason: "not-stood-down" });
-  const done = await services.standDown.overrule(nameOf(requester));
-  if (done.ok) return json(202, { starting: true });
-  const reason = done.error.code;
-  return problem(["not-stood-down", "busy"].includes(reason) ? 409 : 503, sentence(done.error), { reason });
+  const result = await services.standDown.overrule(nameOf(requester));
+  if (result.ok) return json(202, { starting: true });
+  const reason = result.error.code;
+  return problem(["not-stood-down", "busy"].includes(reason) ? 409 : 503, sentence(result.error), { reason });
 }

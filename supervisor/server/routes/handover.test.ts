@@ -6,7 +6,7 @@ import { type FakeApi, fakeApi, operator } from "../../../test/support/fake-api.
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const DOCUMENT = `role: single
@@ -17,7 +17,7 @@ manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: 
 const FILE = "/var/lib/k0s/manifests/cni/a.yaml";
 
 let api: FakeApi;
-async function node(document?: string): Promise<FakeApi> {
+async function createNode(document?: string): Promise<FakeApi> {
   api = await fakeApi({
     programs: { k0s: fakeK0s({ slowness: 0 }).program },
     files: { [FILE]: "a" },
@@ -29,17 +29,17 @@ async function node(document?: string): Promise<FakeApi> {
 afterEach(() => expect(api.state.operations.running()).toBeUndefined());
 
 describe("POST /v1/handover", () => {
-  test("the operator CA of its document has ended: a controller was said to be in no cluster", async () => {
+  test("works on a controller whose document has an expired operator CA", async () => {
     const nowMs = Date.UTC(2026, 0, 1);
     const { certificate } = await mintAuthority({ commonName: "ops", nowMs, random: realRandom });
-    await node(`${DOCUMENT}api:\n  operatorCA: |\n    ${certificate.trim().replaceAll("\n", "\n    ")}\n`);
+    await createNode(`${DOCUMENT}api:\n  operatorCA: |\n    ${certificate.trim().replaceAll("\n", "\n    ")}\n`);
     api.fake.setNow(Date.UTC(2040, 0, 1));
     const dry = await api.call("POST", "/v1/handover?dryRun=true", { json: {} });
     expect([dry.status, dry.json["status"]]).toEqual([200, "planned"]);
   });
 
-  test("a dry run says what would be done; without it an operation is begun, and the audit knows who", async () => {
-    await node(DOCUMENT);
+  test("returns the plan for a dry run, and otherwise starts an audited operation", async () => {
+    await createNode(DOCUMENT);
     const dry = await api.call("POST", "/v1/handover?dryRun=true", { json: {} });
     expect([dry.status, dry.json]).toMatchObject([
       200,
@@ -47,9 +47,9 @@ describe("POST /v1/handover", () => {
     ]);
     expect([api.state.operations.list(), api.fake.text(FILE)]).toEqual([[], "a"]);
 
-    const begun = await api.call("POST", "/v1/handover", { as: operator("admin"), json: {} });
-    expect([begun.status, begun.json["status"]]).toEqual([202, "handing-over"]);
-    const id = String(begun.json["operation"]);
+    const response = await api.call("POST", "/v1/handover", { as: operator("admin"), json: {} });
+    expect([response.status, response.json["status"]]).toEqual([202, "handing-over"]);
+    const id = String(response.json["operation"]);
     for (;;) {
       const operation = api.state.operations.get(id);
       if (operation !== undefined && isOver(operation.phase)) break;
@@ -66,33 +66,37 @@ describe("POST /v1/handover", () => {
     ["on a worker", "role: worker\njoin: {tokenFrom: {file: /run/token}}\n", "not-a-controller"],
     ["without anything to hand over", "role: single\n", "no-handover"],
     ["in mode disabled", DOCUMENT.replace("manual", "disabled"), "handover-disabled"],
-  ])("%s it is 409, and says why", async (_, document, reason) => {
-    await node(document);
-    const answer = await api.call("POST", "/v1/handover", { json: {} });
-    expect([answer.status, answer.json["reason"]]).toEqual([409, reason]);
+  ])("returns 409 with the reason %s", async (_, document, reason) => {
+    await createNode(document);
+    const response = await api.call("POST", "/v1/handover", { json: {} });
+    expect([response.status, response.json["reason"]]).toEqual([409, reason]);
     expect(api.fake.text(FILE)).toBe("a");
   });
 
-  test("an admin's, with a query and a body that it knows", async () => {
-    await node(DOCUMENT);
+  test("requires the admin role, a valid query and an empty body", async () => {
+    await createNode(DOCUMENT);
     expect((await api.call("POST", "/v1/handover", { as: operator("operator"), json: {} })).status).toBe(403);
     expect((await api.call("POST", "/v1/handover?dryRun=maybe", { json: {} })).status).toBe(400);
     expect((await api.call("POST", "/v1/handover", { json: { stack: "cni" } })).status).toBe(400);
     expect(api.fake.text(FILE)).toBe("a");
   });
 
-  test("while another operation runs it is 409 and names it; and a reboot waits for a hand-over", async () => {
-    await node(DOCUMENT);
+  test("returns 409 naming a running operation, and blocks a reboot while it runs itself", async () => {
+    await createNode(DOCUMENT);
     const input = { requester: { kind: "local" }, version: "1", atMs: 1 } as const;
     for (const [kind, path] of [
       ["drain", "/v1/handover"],
       ["handover", "/v1/lifecycle/reboot"],
     ] as const) {
-      const begun = api.state.operations.begin({ kind, ...input });
-      if (!begun.ok) throw new Error("busy");
-      const answer = await api.call("POST", path, { json: {} });
-      expect([answer.status, answer.json["reason"], answer.json["operation"]]).toEqual([409, "busy", begun.value.id]);
-      api.state.operations.end(begun.value.id, { phase: "succeeded" }, 2);
+      const started = api.state.operations.begin({ kind, ...input });
+      if (!started.ok) throw new Error("busy");
+      const response = await api.call("POST", path, { json: {} });
+      expect([response.status, response.json["reason"], response.json["operation"]]).toEqual([
+        409,
+        "busy",
+        started.value.id,
+      ]);
+      api.state.operations.end(started.value.id, { phase: "succeeded" }, 2);
     }
   });
 });

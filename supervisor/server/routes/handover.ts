@@ -9,7 +9,7 @@ import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
 const handoverSchema = z.strictObject({});
-type Body = z.output<typeof handoverSchema>;
+type HandoverRequest = z.output<typeof handoverSchema>;
 
 export const HANDOVER_ROUTES: readonly Route[] = [
   withBody({
@@ -21,25 +21,29 @@ export const HANDOVER_ROUTES: readonly Route[] = [
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: handoverSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: handover,
+    run: handleHandover,
   }),
 ];
 
-async function handover({ services, isDryRun, requester }: RouteContext<Body>): Promise<Reply<"handOver">> {
+async function handleHandover({
+  services,
+  isDryRun,
+  requester,
+}: RouteContext<HandoverRequest>): Promise<Reply<"handOver">> {
   const controller = onController(services);
   if (!controller.ok) return controller.error;
   const { host, state, version, config } = services;
   const dependencies = { host, state, version, parse: config.parse };
   const planned = await planHandover(dependencies);
   if (planned.kind === "refused") return problem(planned.status, planned.error, { reason: planned.reason });
-  const more = planned.kind === "done" ? planned : planned.plan;
-  const controlPlane = more.controlPlane === undefined ? {} : { controlPlane: more.controlPlane };
+  const details = planned.kind === "done" ? planned : planned.plan;
+  const controlPlane = details.controlPlane === undefined ? {} : { controlPlane: details.controlPlane };
   if (planned.kind === "done") {
     const { stack, keptAt } = planned.done;
-    const answer: HandoverAnswer = { status: "unchanged", stack, keptAt, restarts: [], steps: [], ...controlPlane };
-    return json(200, answer);
+    const response: HandoverAnswer = { status: "unchanged", stack, keptAt, restarts: [], steps: [], ...controlPlane };
+    return json(200, response);
   }
-  const answer: HandoverAnswer = {
+  const response: HandoverAnswer = {
     status: "planned",
     stack: planned.plan.stack,
     keptAt: planned.plan.to,
@@ -47,16 +51,16 @@ async function handover({ services, isDryRun, requester }: RouteContext<Body>): 
     steps: HANDOVER_STEPS,
     ...controlPlane,
   };
-  if (isDryRun) return json(200, answer);
-  const begun = beginHandover(dependencies, planned.plan, requester);
-  const { operation } = begun;
-  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation });
-  if (begun.kind === "changed")
+  if (isDryRun) return json(200, response);
+  const started = beginHandover(dependencies, planned.plan, requester);
+  const { operation } = started;
+  if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation });
+  if (started.kind === "changed")
     return problem(409, "somebody changed the node in between; look at the plan again", {
       reason: "changed-in-between",
       operation,
     });
-  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
-  begun.ended.catch((thrown: unknown) => void process.stderr.write(`handover: ${String(thrown)}\n`));
-  return json(202, { ...answer, status: "handing-over", operation } satisfies HandoverAnswer);
+  // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
+  started.ended.catch((thrown: unknown) => void process.stderr.write(`handover: ${String(thrown)}\n`));
+  return json(202, { ...response, status: "handing-over", operation } satisfies HandoverAnswer);
 }

@@ -1,4 +1,7 @@
-/** Image bundles are listed, sent and removed (docs/images.md). Sending is for admins: an image may be one that k0s runs as root. */
+/**
+ * Routes that list, upload and remove image bundles (docs/images.md). Only admins may upload, because k0s may run an
+ * image as root.
+ */
 import { z } from "zod";
 import { isLabel } from "../../../config/names.ts";
 import type { ImageBundleAnswer, ImagesAnswer } from "../../../api/images.ts";
@@ -24,9 +27,9 @@ const offerSchema = z.strictObject({
 });
 const partSchema = offerSchema.extend({ offset: z.int().min(0) });
 
-const refused = (error: AppError): Problem => problem(409, sentence(error), { reason: error.code });
+const toConflict = (error: AppError): Problem => problem(409, sentence(error), { reason: error.code });
 
-const onNode =
+const requireInstalledNode =
   <B, R>(run: (context: RouteContext<B>) => Promise<R>) =>
   (context: RouteContext<B>): Problem | Promise<R> => {
     const { name } = context.params;
@@ -45,9 +48,9 @@ export const IMAGE_ROUTES: readonly Route[] = [
     path: "/v1/images",
     role: "readonly",
     summary: "the image bundles on the node",
-    run: onNode(async ({ services }) => {
+    run: requireInstalledNode(async ({ services }) => {
       const found = await findBundles(services);
-      return found.ok ? listOf(found.value) : refused(found.error);
+      return found.ok ? bundleListResponse(found.value) : toConflict(found.error);
     }),
   },
   withBody({
@@ -58,7 +61,7 @@ export const IMAGE_ROUTES: readonly Route[] = [
     summary: "name an image bundle by hash and size; answers how much of it the node has, or that there is no room",
     schema: offerSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: onNode((context) => push(context, context.body)),
+    run: requireInstalledNode((context) => receiveBundle(context, context.body)),
   }),
   {
     id: "uploadImages",
@@ -72,11 +75,11 @@ export const IMAGE_ROUTES: readonly Route[] = [
       { name: "offset", type: "integer", description: "where this part belongs; default 0" },
     ],
     bytes: `a plain tar of at most ${LARGEST_IMAGES_BYTES} bytes, or a part of it`,
-    run: onNode(async (context) => {
+    run: requireInstalledNode(async (context) => {
       const { query } = context;
       const [sizeBytes, offset] = ["sizeBytes", "offset"].map((name) => Number(query.get(name)));
       const part = partSchema.safeParse({ sha256: query.get("sha256"), sizeBytes, offset }).data;
-      if (part !== undefined && part.offset < part.sizeBytes) return push(context, part);
+      if (part !== undefined && part.offset < part.sizeBytes) return receiveBundle(context, part);
       const wanted = `sha256 in lower case, sizeBytes from 1 to ${LARGEST_IMAGES_BYTES}, and an offset below that`;
       return problem(400, `wanted ${wanted}`, { reason: "invalid-query" });
     }),
@@ -90,12 +93,15 @@ export const IMAGE_ROUTES: readonly Route[] = [
     refuses: { 404: "the node has no such bundle" },
     schema: z.strictObject({}),
     limitBytes: SMALL_BODY_BYTES,
-    run: onNode(remove),
+    run: requireInstalledNode(handleRemoveBundle),
   }),
 ];
 
-/** The request has bytes where `offset` is given. Parts are written in turn with checks, so that none changes a file that was checked. */
-async function push(
+/**
+ * Handles both an offer and an upload. The request has a body only if `offset` is given. Writes and checks share one
+ * lock, so that a write cannot change a file that was already verified.
+ */
+async function receiveBundle(
   { services, params, wire, note }: RouteContext,
   { sha256, sizeBytes, offset }: z.output<typeof offerSchema> & { readonly offset?: number },
 ): Promise<Reply<"uploadImages">> {
@@ -111,30 +117,30 @@ async function push(
     isInService: state.baseline.get() !== undefined,
   };
   const advance = () => oneAtATime(services, () => advancePush(host, bundle));
-  let answer = await advance();
-  if (offset !== undefined && answer.ok && answer.value.state === "partial") {
+  let progress = await advance();
+  if (offset !== undefined && progress.ok && progress.value.state === "partial") {
     const read = await readInBatches(wire, { offset, limitBytes: sizeBytes - offset }, async (at, bytes) => {
-      const taken = await oneAtATime(services, () => receivePart(host, bundle, at, bytes));
-      return taken.ok ? undefined : refused(taken.error);
+      const written = await oneAtATime(services, () => receivePart(host, bundle, at, bytes));
+      return written.ok ? undefined : toConflict(written.error);
     });
     if (!read.ok) return read.error;
-    answer = await advance();
+    progress = await advance();
   }
-  if (!answer.ok) return refused(answer.error);
-  if (answer.value.state !== "partial") note(`image bundle ${bundle.name} with the SHA-256 ${sha256}`);
-  return json(200, answer.value);
+  if (!progress.ok) return toConflict(progress.error);
+  if (progress.value.state !== "partial") note(`image bundle ${bundle.name} with the SHA-256 ${sha256}`);
+  return json(200, progress.value);
 }
 
-async function remove({ services, params: { name } }: RouteContext): Promise<Reply<"removeImages">> {
+async function handleRemoveBundle({ services, params: { name } }: RouteContext): Promise<Reply<"removeImages">> {
   const found = await findBundles(services);
-  if (!found.ok) return refused(found.error);
-  const called = found.value.filter((bundle) => bundle.name === name);
-  if (called.length === 0) return problem(404, `this node has no image bundle ${name}`, { reason: "no-bundle" });
-  const unwanted = called.filter(({ isNamed, state }) => !isNamed || state === "partial");
+  if (!found.ok) return toConflict(found.error);
+  const matching = found.value.filter((bundle) => bundle.name === name);
+  if (matching.length === 0) return problem(404, `this node has no image bundle ${name}`, { reason: "no-bundle" });
+  const unwanted = matching.filter(({ isNamed, state }) => !isNamed || state === "partial");
   if (unwanted.length === 0)
     return problem(409, `the document names the bundle ${name}; take it out of images first`, { reason: "named" });
   const running = services.state.operations.running();
-  // The document that is being carried out may be about to name it.
+  // The document that is being applied may be about to reference this bundle.
   if (running !== undefined)
     return problem(409, `operation ${running.id} (${running.kind}) is running; wait for it`, {
       reason: "busy",
@@ -142,27 +148,27 @@ async function remove({ services, params: { name } }: RouteContext): Promise<Rep
     });
   for (const { path } of unwanted) {
     const removed = await services.host.files.remove(path);
-    if (!removed.ok) return refused(removed.error);
+    if (!removed.ok) return toConflict(removed.error);
   }
   const unlinked = await oneAtATime(services, () => removeDanglingLinks(services.host));
-  return unlinked.ok ? listOf(unwanted) : refused(unlinked.error);
+  return unlinked.ok ? bundleListResponse(unwanted) : toConflict(unlinked.error);
 }
 
-type Found = ImageBundleAnswer & { readonly path: string };
+type StoredBundle = ImageBundleAnswer & { readonly path: string };
 
-const listOf = (found: readonly Found[]): Reply<"listImages"> =>
+const bundleListResponse = (found: readonly StoredBundle[]): Reply<"listImages"> =>
   json(200, {
     bundles: found.map(({ name, sha256, sizeBytes, state, isNamed }) => ({ name, sha256, sizeBytes, state, isNamed })),
   } satisfies ImagesAnswer);
 
-async function findBundles(services: ApiServices): Promise<Result<readonly Found[], AppError>> {
+async function findBundles(services: ApiServices): Promise<Result<readonly StoredBundle[], AppError>> {
   const named = bundlesOf(runningDocument(services) ?? {});
-  const found: Found[] = [];
-  for (const folder of [K0S_IMAGES, WAITING_IMAGES, INCOMING]) {
-    const stored = await bundlesIn(services.host, folder);
+  const found: StoredBundle[] = [];
+  for (const directory of [K0S_IMAGES, WAITING_IMAGES, INCOMING]) {
+    const stored = await bundlesIn(services.host, directory);
     if (!stored.ok) return stored;
     for (const { ending, ...bundle } of stored.value) {
-      const state = ending !== "tar" ? "partial" : folder === K0S_IMAGES ? "in-place" : "waiting";
+      const state = ending !== "tar" ? "partial" : directory === K0S_IMAGES ? "in-place" : "waiting";
       found.push({ ...bundle, state, isNamed: named.some((each) => isSameBundle(each, bundle)) });
     }
   }

@@ -16,12 +16,12 @@ import type { InstallOffersAnswer } from "../../../api/wire.ts";
 const GIB = 1024 ** 3;
 const image = "/run/corium/medium/corium";
 
-/** A: blank, B: holds ext4, C: an installed Corium, D: too small. */
+/** Returns four disks: A is blank, B holds ext4, C holds an installed Corium, and D is too small. */
 function disks(): Inventory {
   const pair = machine("blank-pair");
   const first = pair.disks.find(({ identity }) => identity.serial === "A");
   if (first === undefined) throw new Error("the machine has no disk");
-  const like = (serial: string, more: Partial<typeof first>) => ({
+  const diskWithSerial = (serial: string, more: Partial<typeof first>) => ({
     ...first,
     path: `/dev/vd${serial.toLowerCase()}`,
     links: [`/dev/disk/by-id/virtio-${serial}`],
@@ -33,9 +33,9 @@ function disks(): Inventory {
   return {
     ...pair,
     disks: [
-      like("A", {}),
-      like("B", { signatures: [{ type: "ext4", device: "/dev/vdb", where: "the whole disk at 0x438" }] }),
-      like("C", {
+      diskWithSerial("A", {}),
+      diskWithSerial("B", { signatures: [{ type: "ext4", device: "/dev/vdb", where: "the whole disk at 0x438" }] }),
+      diskWithSerial("C", {
         partitions: PARTITIONS.map(({ role, number, name }) => ({
           path: `/dev/vdc${number}`,
           number,
@@ -44,12 +44,12 @@ function disks(): Inventory {
           label: name,
         })),
       }),
-      like("D", { sizeBytes: GIB }),
+      diskWithSerial("D", { sizeBytes: GIB }),
     ],
   };
 }
 
-async function live() {
+async function liveSystemApi() {
   const state = memoryState();
   const host = fakeHost({
     files: { [`${image}/root.img`]: "x".repeat(8192), [`${image}/vmlinuz`]: "k", [`${image}/initrd`]: "i" },
@@ -61,18 +61,18 @@ async function live() {
 const post = (json: unknown) => ({ json, as: localCaller("console") });
 
 describe("installing without a document", () => {
-  test("a system that runs from its disk does not install", async () => {
+  test("refuses on a system that runs from its own disk", async () => {
     const { call } = await fakeApi();
-    for (const answer of [
+    for (const response of [
       await call("GET", "/v1/install"),
       await call("POST", "/v1/install", { json: { disk: { serial: "A" } } }),
     ]) {
-      expect([answer.status, answer.json["reason"]]).toEqual([409, "not-live"]);
+      expect([response.status, response.json["reason"]]).toEqual([409, "not-live"]);
     }
   });
 
-  test("each disk is offered with what it would cost, or why not", async () => {
-    const { call } = await live();
+  test("lists each disk with the consent it needs or the reason it is rejected", async () => {
+    const { call } = await liveSystemApi();
     const { disks: offers, canMirror } = (await call("GET", "/v1/install")).json as unknown as InstallOffersAnswer;
     expect(offers.map(({ serial, isAccepted, consent }) => [serial, isAccepted, consent])).toEqual([
       ["A", true, "none"],
@@ -85,18 +85,18 @@ describe("installing without a document", () => {
     expect(typeof canMirror).toBe("boolean");
   });
 
-  test("the chosen disk becomes the document, bootstrap is set going, and the audit names the console", async () => {
-    const { call, fake, pokes, state } = await live();
-    const answer = await call("POST", "/v1/install", post({ disk: { serial: "A" } }));
-    expect([answer.status, answer.json["installing"]]).toEqual([200, true]);
+  test("writes the chosen disk to the document, starts bootstrap and audits the console as requester", async () => {
+    const { call, fake, pokes, state } = await liveSystemApi();
+    const response = await call("POST", "/v1/install", post({ disk: { serial: "A" } }));
+    expect([response.status, response.json["installing"]]).toEqual([200, true]);
     expect(fake.text("/etc/corium/config.yaml")).toBe("install:\n  disk:\n    serial: A\n");
     expect(pokes.count).toBe(1);
     expect(state.documents.latest()).toMatchObject({ origin: "install", requester: { kind: "console" } });
     expect(state.audit.last(1)[0]).toMatchObject({ route: "POST /v1/install", requester: { kind: "console" } });
   });
 
-  test("a document that is there keeps everything but its install block", async () => {
-    const api = await live();
+  test("replaces only the install block of an existing document", async () => {
+    const api = await liveSystemApi();
     api.own = { kind: "found", text: "role: single # ours\ninstall: {disk: {serial: GONE}}\n", origin: "seed" };
     expect((await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }))).status).toBe(200);
     const text = api.fake.text("/etc/corium/config.yaml") ?? "";
@@ -104,8 +104,8 @@ describe("installing without a document", () => {
     expect(parseDocument(text, { nowMs: 0 }).document?.install).toEqual({ disk: { serial: "A" }, wipe: false });
   });
 
-  test("one that can't be read or is not valid is not replaced by another intent", async () => {
-    const api = await live();
+  test("does not replace an unreadable or invalid document", async () => {
+    const api = await liveSystemApi();
     for (const own of [
       { kind: "found", text: "role: king\n", origin: "seed" },
       { kind: "failed", error: { code: "http", message: "the server is away" } },
@@ -116,8 +116,8 @@ describe("installing without a document", () => {
     }
   });
 
-  test("data is not lost without wipe, an installed Corium not without wipeOwn as well", async () => {
-    const api = await live();
+  test("requires wipe for a disk with data, and also wipeOwn for an installed Corium", async () => {
+    const api = await liveSystemApi();
     for (const body of [
       { disk: { serial: "B" } },
       { disk: { serial: "B" }, wipeOwn: true },
@@ -126,8 +126,8 @@ describe("installing without a document", () => {
       { disk: { serial: "D" }, wipe: true, wipeOwn: true },
       { disk: { serial: "NONE" } },
     ]) {
-      const answer = await api.call("POST", "/v1/install", post(body));
-      expect([body, answer.status, answer.json["reason"]]).toEqual([body, 409, "refused"]);
+      const response = await api.call("POST", "/v1/install", post(body));
+      expect([body, response.status, response.json["reason"]]).toEqual([body, 409, "refused"]);
     }
     expect([api.fake.text("/etc/corium/config.yaml"), api.pokes.count, consentOf(api.state)]).toEqual([
       undefined,
@@ -138,16 +138,16 @@ describe("installing without a document", () => {
     expect(consentOf(api.state)).toBeUndefined();
   });
 
-  test("the consent to lose an installed Corium is recorded for that disk, with who gave it", async () => {
-    const api = await live();
+  test("records the consent to wipe an installed Corium for that disk, with who gave it", async () => {
+    const api = await liveSystemApi();
     const body = { disk: { serial: "C" }, wipe: true, wipeOwn: true };
     expect((await api.call("POST", "/v1/install", post(body))).status).toBe(200);
     expect(consentOf(api.state)).toMatchObject({ by: "somebody at the console", disks: [{ serial: "C" }] });
     expect(api.state.events.last(1)[0]?.kind).toBe("wipe-own-given");
   });
 
-  test("a kernel name is no name, a busy node is not disturbed, operators may as well", async () => {
-    const api = await live();
+  test("rejects a kernel device name, refuses while busy, and accepts a remote admin", async () => {
+    const api = await liveSystemApi();
     expect((await api.call("POST", "/v1/install", post({ disk: "/dev/vda" }))).status).toBe(400);
     api.bootstrap = "running";
     const busy = await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }));

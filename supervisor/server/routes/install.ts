@@ -1,4 +1,6 @@
-/** Installing without a document: a live system is told which disk to take, and makes the document itself. */
+/**
+ * Routes for installing without a document: the caller picks a disk, and the live system writes the document itself.
+ */
 import { z } from "zod";
 
 import { withInstall } from "../../../config/with-install.ts";
@@ -16,19 +18,22 @@ import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
-/** Names that last, never a kernel name alone: the disk that was shown is the one that is written. */
-const ref = z.union([
+/**
+ * Only stable identifiers are accepted, never a kernel name, so that the disk that gets written is the one that was
+ * shown.
+ */
+const diskRefSchema = z.union([
   z.strictObject({ serial: z.string().min(1) }),
   z.strictObject({ wwn: z.string().min(1) }),
   z.string().startsWith("/dev/disk/by-"),
 ]);
 const installSchema = z.strictObject({
-  disk: ref,
-  mirror: ref.optional(),
+  disk: diskRefSchema,
+  mirror: diskRefSchema.optional(),
   wipe: z.boolean().optional(),
   wipeOwn: z.boolean().optional(),
 });
-type Body = z.output<typeof installSchema>;
+type InstallRequest = z.output<typeof installSchema>;
 
 export const INSTALL_ROUTES: readonly Route[] = [
   {
@@ -37,7 +42,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
     path: "/v1/install",
     role: "readonly",
     summary: "live system: the disks it could install itself to, what each holds, and why not the others",
-    run: listOffers,
+    run: handleListInstallOffers,
   },
   withBody({
     id: "install",
@@ -47,37 +52,37 @@ export const INSTALL_ROUTES: readonly Route[] = [
     summary: "live system: install to this disk; its document, if there is one, gets that block",
     schema: installSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: (context) => oneAtATime(context.services, () => install(context)),
+    run: (context) => oneAtATime(context.services, () => handleInstall(context)),
   }),
 ];
 
 const notLive = (): Problem =>
   problem(409, "only a live system installs; start this machine from the ISO or by PXE", { reason: "not-live" });
 
-async function listOffers({ services }: RouteContext): Promise<Reply<"listInstallOffers">> {
+async function handleListInstallOffers({ services }: RouteContext): Promise<Reply<"listInstallOffers">> {
   if (services.install === undefined) return notLive();
   const offers = await services.install.offers();
   if (!offers.ok) return problem(503, sentence(offers.error), { reason: offers.error.code });
   return json(200, offers.value satisfies InstallOffersAnswer);
 }
 
-async function install({ services, body, requester }: RouteContext<Body>): Promise<Reply<"install">> {
+async function handleInstall({ services, body, requester }: RouteContext<InstallRequest>): Promise<Reply<"install">> {
   const { install: installer, state, host } = services;
   if (installer === undefined) return notLive();
   const { disk, mirror, wipe = false, wipeOwn = false } = body;
   const block = { disk, ...(mirror === undefined ? {} : { mirror }), wipe };
-  const judged = await installer.judge(block, wipeOwn);
-  if (!judged.ok) return problem(503, sentence(judged.error), { reason: judged.error.code });
-  const { findings, givenUp } = judged.value;
+  const checked = await installer.judge(block, wipeOwn);
+  if (!checked.ok) return problem(503, sentence(checked.error), { reason: checked.error.code });
+  const { findings, givenUp } = checked.value;
   if (hasErrors(findings)) {
     return problem(409, "this machine can't be installed so, and nothing was changed; see problems", {
       reason: "refused",
       problems: findings,
     });
   }
-  const own = await ownText(services);
-  if (!own.ok) return own.error;
-  const text = withInstall(own.value, block);
+  const existing = await readExistingDocument(services);
+  if (!existing.ok) return existing.error;
+  const text = withInstall(existing.value, block);
   if (!text.ok) return problem(409, sentence(text.error), { reason: text.error.code });
   const composed = services.config.parse(text.value);
   if (composed.document === undefined) {
@@ -86,7 +91,7 @@ async function install({ services, body, requester }: RouteContext<Body>): Promi
       problems: composed.findings,
     });
   }
-  // Before the document: whoever reads it must find what was agreed to.
+  // Record the consent before the document, so that whoever reads the document also finds the consent.
   if (wipeOwn && givenUp.length > 0) {
     giveConsent(state, {
       atMs: host.clock.nowMs(),
@@ -98,15 +103,15 @@ async function install({ services, body, requester }: RouteContext<Body>): Promi
   return refused ?? json(200, { installing: true, warnings: findings } satisfies InstallAnswer);
 }
 
-/** An intent that is there but can't be read is not replaced by another one. */
-async function ownText({ config }: ApiServices): Promise<Result<string, Problem>> {
-  const own = await config.findOwn();
-  if (own.kind === "none") return ok("");
-  if (own.kind === "failed") return err(problem(409, sentence(own.error), { reason: own.error.code }));
-  const { document, findings } = config.parse(own.text);
-  if (document !== undefined) return ok(own.text);
+/** Fails if a document exists but is unreadable or invalid, so that it is not silently replaced. */
+async function readExistingDocument({ config }: ApiServices): Promise<Result<string, Problem>> {
+  const existing = await config.findOwn();
+  if (existing.kind === "none") return ok("");
+  if (existing.kind === "failed") return err(problem(409, sentence(existing.error), { reason: existing.error.code }));
+  const { document, findings } = config.parse(existing.text);
+  if (document !== undefined) return ok(existing.text);
   return err(
-    problem(409, `the document from ${own.origin} is not valid; correct it or take it away, then install`, {
+    problem(409, `the document from ${existing.origin} is not valid; correct it or take it away, then install`, {
       reason: "invalid-document",
       problems: findings,
     }),

@@ -4,8 +4,8 @@ import type { Answer } from "../outgoing.ts";
 import { json, problem, type Problem } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 
-/** The answer leaves first. */
-const ANSWER_FIRST_MS = 1_000;
+/** This delay lets the response reach the client before the machine goes down. */
+const RESPONSE_DELAY_MS = 1_000;
 
 export const LIFECYCLE_ROUTES: readonly Route[] = [
   {
@@ -14,7 +14,7 @@ export const LIFECYCLE_ROUTES: readonly Route[] = [
     path: "/v1/lifecycle/reboot",
     role: "admin",
     summary: "answer, then restart the machine",
-    run: (context) => leave(context, "reboot", { rebooting: true } as const),
+    run: (context) => handlePowerAction(context, "reboot", { rebooting: true } as const),
   },
   {
     id: "shutdown",
@@ -22,36 +22,49 @@ export const LIFECYCLE_ROUTES: readonly Route[] = [
     path: "/v1/lifecycle/shutdown",
     role: "admin",
     summary: "answer, then switch the machine off",
-    run: (context) => leave(context, "shutdown", { shuttingDown: true } as const),
+    run: (context) => handlePowerAction(context, "shutdown", { shuttingDown: true } as const),
   },
 ];
 
-/** They take minutes, and leave k0s as it should be. */
-const WAITED_FOR: readonly OperationKind[] = ["apply", "handover", "disk-add"];
+/** These operations block a reboot or shutdown: they take only minutes, and leave k0s in a consistent state. */
+const BLOCKING_OPERATIONS: readonly OperationKind[] = ["apply", "handover", "disk-add"];
 
-const WAYS = {
+const POWER_ACTIONS = {
   reboot: { verb: "reboot", says: "restarts", could: "restart" },
   shutdown: { verb: "poweroff", says: "is switched off", could: "switch off" },
 } as const;
-type Way = keyof typeof WAYS;
+type PowerAction = keyof typeof POWER_ACTIONS;
 
-async function leave<A>({ services, requester }: RouteContext, way: Way, answer: A): Promise<Answer<202, A> | Problem> {
+async function handlePowerAction<A>(
+  { services, requester }: RouteContext,
+  action: PowerAction,
+  response: A,
+): Promise<Answer<202, A> | Problem> {
   const { state, host } = services;
   const atMs = host.clock.nowMs();
   const bootstrap = await services.bootstrap.state();
-  const begun = beginRun(services, way, requester);
-  // A bootstrap that only waits is no reason: it waits again after the boot.
-  if (!begun.ok && (WAITED_FOR.includes(begun.error.kind) || bootstrap === "running")) {
-    return problem(409, inTheWay(begun.error), { reason: "busy", operation: begun.error.id });
+  const started = beginRun(services, action, requester);
+  // A bootstrap that is only waiting does not block, because it resumes waiting after the boot.
+  if (!started.ok && (BLOCKING_OPERATIONS.includes(started.error.kind) || bootstrap === "running")) {
+    return problem(409, inTheWay(started.error), { reason: "busy", operation: started.error.id });
   }
-  state.events.add({ atMs, kind: way, severity: "info", message: `the machine ${WAYS[way].says} on request` });
-  void leaveSoon(services, way, begun.ok ? begun.value : undefined);
-  return json(202, { ...answer, ...(begun.ok ? { operation: begun.value.id } : {}) });
+  state.events.add({
+    atMs,
+    kind: action,
+    severity: "info",
+    message: `the machine ${POWER_ACTIONS[action].says} on request`,
+  });
+  void runPowerActionAfterDelay(services, action, started.ok ? started.value : undefined);
+  return json(202, { ...response, ...(started.ok ? { operation: started.value.id } : {}) });
 }
 
-/** The operation is closed by the next boot: it succeeded when there is one. */
-async function leaveSoon({ host }: RouteContext["services"], way: Way, run: Run | undefined): Promise<void> {
-  await host.clock.sleep(ANSWER_FIRST_MS);
-  const result = await host.exec({ argv: ["systemctl", "--no-block", WAYS[way].verb], timeoutMs: 30_000 });
-  if (result.exitCode !== 0) run?.fail(`systemctl could not ${WAYS[way].could} the machine`);
+/** The next boot closes the operation and marks it as succeeded. */
+async function runPowerActionAfterDelay(
+  { host }: RouteContext["services"],
+  action: PowerAction,
+  run: Run | undefined,
+): Promise<void> {
+  await host.clock.sleep(RESPONSE_DELAY_MS);
+  const result = await host.exec({ argv: ["systemctl", "--no-block", POWER_ACTIONS[action].verb], timeoutMs: 30_000 });
+  if (result.exitCode !== 0) run?.fail(`systemctl could not ${POWER_ACTIONS[action].could} the machine`);
 }

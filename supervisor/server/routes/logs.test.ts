@@ -4,7 +4,7 @@ import { type CallOptions, fakeApi, operator } from "../../../test/support/fake-
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { fakeJournal, type Written } from "../../../test/support/fake-journal.ts";
 
-async function node(...written: readonly Written[]) {
+async function createNode(...written: readonly Written[]) {
   const journal = fakeJournal();
   journal.write(...written);
   const api = await fakeApi({ programs: { journalctl: journal.journalctl }, units: { "iscsid.service": {} } });
@@ -18,12 +18,12 @@ async function node(...written: readonly Written[]) {
 }
 
 const numbered = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `line ${at}`);
-const written = (messages: readonly string[]): readonly Written[] => messages.map((message) => ({ message }));
-const ofKubelet = (line: string): string => `time="1" level=info msg=${JSON.stringify(line)} component=kubelet`;
+const asEntries = (messages: readonly string[]): readonly Written[] => messages.map((message) => ({ message }));
+const kubeletLine = (line: string): string => `time="1" level=info msg=${JSON.stringify(line)} component=kubelet`;
 
-describe("which lines", () => {
-  test("of one unit, also such as are not UTF-8", async () => {
-    const { lines } = await node(
+describe("selecting log lines", () => {
+  test("returns the lines of one unit, including those that are not UTF-8", async () => {
+    const { lines } = await createNode(
       { message: "hello" },
       { message: [104, 195, 169], priority: 4 },
       { message: "x", unit: "rauc.service" },
@@ -35,8 +35,8 @@ describe("which lines", () => {
     ]);
   });
 
-  test("of the kernel, of any unit, of this boot and of the one before", async () => {
-    const { said, journal, call } = await node(
+  test("selects the kernel, any unit, and the current or previous boot", async () => {
+    const { said, journal, call } = await createNode(
       { message: "oops", unit: "kernel" },
       { message: "gone", unit: "run-1.scope" },
     );
@@ -53,8 +53,8 @@ describe("which lines", () => {
     expect((await call("GET", "/v1/logs?unit=nothing")).status).toBe(404);
   });
 
-  test("readonly reads the node's own services, and learns nothing of other units", async () => {
-    const { call } = await node();
+  test("limits the readonly role to the node's own services, without revealing other units", async () => {
+    const { call } = await createNode();
     const status = async (query: string, role: "readonly" | "operator") =>
       (await call("GET", `/v1/logs?${query}`, { as: operator(role) })).status;
     for (const query of ["", "unit=k0sworker", "unit=corium-trial&boot=current"])
@@ -65,30 +65,30 @@ describe("which lines", () => {
     expect(await status("unit=nothing", "readonly")).toBe(403);
   });
 
-  test("the level is the one in the text, and lines counts what matches, however far back it is", async () => {
-    const warned = ["one", "two", "three"].map((word) => ofKubelet(`W1224 17:39:22.000001 7 a.go:1] ${word}`));
-    const { said } = await node(...written(warned.flatMap((line) => [line, ...numbered(2_500)])));
+  test("takes the level from the message text, and counts only matching lines however old they are", async () => {
+    const warned = ["one", "two", "three"].map((word) => kubeletLine(`W1224 17:39:22.000001 7 a.go:1] ${word}`));
+    const { said } = await createNode(...asEntries(warned.flatMap((line) => [line, ...numbered(2_500)])));
     expect(await said("level=warning&lines=2")).toEqual(warned.slice(1));
     expect(await said("level=WARN")).toEqual(warned);
     expect(await said("level=error")).toEqual([]);
   });
 
-  test("grep finds what is shown and what was written; in any case unless it has a capital", async () => {
-    const line = ofKubelet('E1224 17:39:22.000001 7 a.go:1] "Pull Failed" pod="web"');
-    const { said } = await node(...written([line, "other"]));
+  test("grep matches both the displayed and the raw line, ignoring case unless it has an uppercase letter", async () => {
+    const line = kubeletLine('E1224 17:39:22.000001 7 a.go:1] "Pull Failed" pod="web"');
+    const { said } = await createNode(...asEntries([line, "other"]));
     for (const pattern of ['pod="web"', "component=kubelet", "pull.*failed|nothing", "Pull\\sF"]) {
       expect(await said(`grep=${encodeURIComponent(pattern)}`)).toEqual([line]);
     }
     expect(await said("grep=PULL")).toEqual([]);
   });
 
-  test("a pattern that would backtrack for years is answered", async () => {
-    const { said } = await node({ message: `${"a".repeat(16_000)}!` }, { message: "aaa" });
+  test("responds promptly to a pattern with catastrophic backtracking", async () => {
+    const { said } = await createNode({ message: `${"a".repeat(16_000)}!` }, { message: "aaa" });
     expect(await said(`grep=${encodeURIComponent("^(a+)+$")}`)).toEqual(["aaa"]);
   });
 
-  test("a pattern that is slow on each line leaves heartbeats, and loses no line", async () => {
-    const { fake, journal } = await node(...written(numbered(50)));
+  test("keeps sending heartbeats and loses no line with a slow pattern", async () => {
+    const { fake, journal } = await createNode(...asEntries(numbered(50)));
     let slowMs = 0;
     const clock = { ...fake.clock, monotonicMs: () => (slowMs += 500) };
     const { call } = await fakeApi({ host: { ...fakeHost({ programs: { journalctl: journal.journalctl } }), clock } });
@@ -99,25 +99,25 @@ describe("which lines", () => {
     }
   });
 
-  test("a secret is masked before a pattern sees it", async () => {
-    const { said, fake } = await node({ message: "tried hunter-2-x" });
+  test("masks secrets before matching a pattern", async () => {
+    const { said, fake } = await createNode({ message: "tried hunter-2-x" });
     fake.put("/etc/corium/secrets/vrrp", "hunter-2-x\n");
     expect(await said("")).toEqual(["tried <secret>"]);
     expect(await said("grep=hunt")).toEqual([]);
   });
 });
 
-describe("pages", () => {
-  test("since gave 200 lines, however many there were", async () => {
-    const { said } = await node({ message: "old", atMs: 1 }, ...written(numbered(4_500)));
+describe("pagination", () => {
+  test("since returns all lines instead of the default 200", async () => {
+    const { said } = await createNode({ message: "old", atMs: 1 }, ...asEntries(numbered(4_500)));
     expect(await said("since=15m")).toEqual(numbered(4_500));
     expect(await said("since=15m&lines=1")).toEqual(["line 4499"]);
     expect(await said("since=15m&lines=10000")).toEqual(numbered(4_500));
     expect(await said("")).toEqual(numbered(4_500).slice(-200));
   });
 
-  test("limit and after walk through what matches", async () => {
-    const { lines } = await node(...written(numbered(30)));
+  test("limit and after page through the matching lines", async () => {
+    const { lines } = await createNode(...asEntries(numbered(30)));
     const pages: string[][] = [];
     for (let after: string | undefined = "@0"; after !== undefined;) {
       const page = await lines(`grep=5&limit=2&after=${encodeURIComponent(after)}`);
@@ -127,30 +127,30 @@ describe("pages", () => {
     expect(pages).toEqual([["line 5", "line 15"], ["line 25"], []]);
   });
 
-  test("many last lines were more than were asked for, when the journal grew while they were read", async () => {
+  test("returns no more than the requested lines when the journal grows during the read", async () => {
     const long = numbered(100).map((line) => line.padEnd(48_000, " x"));
     const journal = fakeJournal();
-    journal.write(...written(long));
-    const growing: typeof journal.journalctl = (...asked) => {
-      if (!asked[0].argv.includes("--reverse")) journal.write({ message: "later" });
-      return journal.journalctl(...asked);
+    journal.write(...asEntries(long));
+    const growing: typeof journal.journalctl = (...args) => {
+      if (!args[0].argv.includes("--reverse")) journal.write({ message: "later" });
+      return journal.journalctl(...args);
     };
     const { call } = await fakeApi({ programs: { journalctl: growing } });
     const { text } = await call("GET", "/v1/logs?lines=99");
     expect(text.match(/line \d+|later/g)?.join()).toBe(numbered(100).slice(1).join());
   });
 
-  test("lines of more than 4 KiB were shown empty", async () => {
+  test("returns lines over 4 KiB in full, and a placeholder for one that exceeds a page", async () => {
     const long = numbered(200).map((line) => line.padEnd(48_000, " x"));
-    const { said, journal } = await node(...written(long));
+    const { said, journal } = await createNode(...asEntries(long));
     expect(Bun.deepEquals(await said(""), long)).toBe(true);
     journal.write({ message: "x".repeat(9_000_000) }, { message: "new" });
     expect(await said("lines=2")).toEqual([expect.stringContaining("too long"), "new"]);
   });
 });
 
-test("parameters are checked before the 200, and no name becomes an option or a glob", async () => {
-  const { call, fake } = await node();
+test("validates parameters before the 200, and never passes a unit name as an option or glob", async () => {
+  const { call, fake } = await createNode();
   const refused = {
     404: [
       "unit=",
@@ -190,23 +190,25 @@ test("parameters are checked before the 200, and no name becomes an option or a 
   expect((await (await fakeApi()).call("GET", "/v1/logs?unit=k0sworker")).status).toBe(503);
 });
 
-describe("a message of several lines", () => {
+describe("a multi-line message", () => {
   const sample = Bun.file(`${import.meta.dir}/../../../k0s/testdata/k0s-journal-multiline.txt`);
-  const ofProgram = (part: string, line: string): string =>
+  const programLine = (part: string, line: string): string =>
     `time="1" level=info msg=${JSON.stringify(line)} component=${part} stream=stderr`;
-  const info = (part: string): string => ofProgram(part, "I1226 16:52:31.000000 375 a.go:1] fine");
+  const info = (part: string): string => programLine(part, "I1226 16:52:31.000000 375 a.go:1] fine");
 
-  test("keeps all its lines under a level filter, also between the lines of other programs", async () => {
+  test("keeps all its lines under a level filter, even when interleaved with other programs", async () => {
     const error = (await sample.text()).trimEnd().split("\n");
-    const mixed = error.flatMap((line) => [line, info("kubelet"), ofProgram("kubelet", "\tmore of it")]);
-    const { said } = await node(...written([...mixed, info("kube-apiserver"), ofProgram("kube-apiserver", "\tfine")]));
+    const mixed = error.flatMap((line) => [line, info("kubelet"), programLine("kubelet", "\tmore of it")]);
+    const { said } = await createNode(
+      ...asEntries([...mixed, info("kube-apiserver"), programLine("kube-apiserver", "\tfine")]),
+    );
     expect(await said("level=error")).toEqual(error);
     expect(await said("level=error&after=@0")).toEqual(error);
   });
 
   test("keeps its level when a page begins in the middle of it", async () => {
     const error = (await sample.text()).trimEnd().split("\n");
-    const { lines, said } = await node(...written(error));
+    const { lines, said } = await createNode(...asEntries(error));
     expect((await lines("lines=2")).map(({ level }) => level)).toEqual(["error", "error"]);
     const [first] = await lines("");
     expect(await said(`level=error&after=${encodeURIComponent(first?.cursor ?? "")}`)).toEqual(error.slice(1));

@@ -62,24 +62,27 @@ export const LOG_ROUTES: readonly Route[] = [
       HEARTBEAT_QUERY,
     ],
     needsNoState: true,
-    run: logs,
+    run: handleListLogs,
   },
 ];
 
-const TRIALS = ["corium-trial@A.service", "corium-trial@B.service"];
-/** The services, and what runs only in an upgrade or where the document asks for it. */
-export const OWN_UNITS = [...UNITS.map(({ unit }) => unit), ...TRIALS, SSH_UNIT, UPLOAD_UNIT, "rauc.service"];
+const TRIAL_UNITS = ["corium-trial@A.service", "corium-trial@B.service"];
+/**
+ * The units whose logs belong to Corium: its services, plus those that run only during an upgrade or when the document
+ * enables them.
+ */
+export const OWN_UNITS = [...UNITS.map(({ unit }) => unit), ...TRIAL_UNITS, SSH_UNIT, UPLOAD_UNIT, "rauc.service"];
 
 const maskers = new WeakMap<ApiServices, () => Promise<Mask>>();
 
-/** Everything is checked before the 200: afterwards a stream can only break. */
-async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
+/** Validates everything before sending the 200, because after that an error can only break the stream. */
+async function handleListLogs(context: RouteContext): Promise<Reply<"listLogs">> {
   const { services, query, wire } = context;
-  const start = readStart(context);
+  const start = parseStart(context);
   if (!start.ok) return start.error;
-  const matches = await readFilter(query);
+  const matches = await parseFilter(query);
   if (!matches.ok) return matches.error;
-  const source = await readSource(context);
+  const source = await resolveSource(context);
   if (!source.ok) return source.error;
   const mask = maskers.getOrInsertComputed(services, () => secretMasker(services));
   const isFollowing = isTrue(query.get("follow"));
@@ -88,23 +91,23 @@ async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
     { ...start.value, source: source.value, matches: matches.value, isFollowing },
   );
   const first = await pages.next();
-  if (first.value?.ok === false) return unreadable(first.value.error);
+  if (first.value?.ok === false) return journalErrorResponse(first.value.error);
   const endMs = isFollowing ? services.host.clock.monotonicMs() + FOLLOW_MAX_MS : Infinity;
-  async function* found(): AsyncGenerator<Found<JournalLine>> {
+  async function* results(): AsyncGenerator<Found<JournalLine>> {
     for (let page = first; page.done !== true; page = await pages.next()) {
-      // What has no marks learns in no other way that lines are missing.
+      // A client that did not request stream marks can learn of missing lines only from a broken stream.
       if (!page.value.ok) throw new Error(page.value.error.message);
       yield page.value.value;
       if (services.host.clock.monotonicMs() >= endMs) return;
     }
   }
-  return streamOf<JournalLine>(context, found());
+  return streamOf<JournalLine>(context, results());
 }
 
-const unreadable = (error: AppError): Problem =>
+const journalErrorResponse = (error: AppError): Problem =>
   problem(error.code === "no-boot" ? 404 : 503, sentence(error), { reason: error.code });
 
-function readStart({ query, services }: RouteContext): Result<Pick<Search, "start" | "limit">, Problem> {
+function parseStart({ query, services }: RouteContext): Result<Pick<Search, "start" | "limit">, Problem> {
   const [lines, limit] = [readCount(query, "lines", MAX_LINES), readCount(query, "limit", MAX_LINES)];
   if (!lines.ok) return lines;
   if (!limit.ok) return limit;
@@ -122,32 +125,33 @@ function readStart({ query, services }: RouteContext): Result<Pick<Search, "star
   return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
 }
 
-async function readFilter(query: Query): Promise<Result<Search["matches"], Problem>> {
+async function parseFilter(query: Query): Promise<Result<Search["matches"], Problem>> {
   if (!query.has("level") && !query.has("grep")) return ok(undefined);
-  const least = levelNamed(query.get("level") ?? "debug");
-  if (least === undefined) return invalidQuery(`level is one of ${LEVELS.join(", ")}`);
+  const minLevel = levelNamed(query.get("level") ?? "debug");
+  if (minLevel === undefined) return invalidQuery(`level is one of ${LEVELS.join(", ")}`);
   const grep = query.get("grep");
-  if (grep === null) return ok(({ level }) => isAtLeast(level, least));
+  if (grep === null) return ok(({ level }) => isAtLeast(level, minLevel));
   const pattern = await compilePattern(grep);
   if (!pattern.ok) {
     return invalidQuery(
       `grep is a regular expression of RE2, and \\ makes a sign plain; this is none: ${pattern.error}`,
     );
   }
-  // As it was written, or as it is shown: quotes are escaped in the one and not in the other.
+  // Match both the raw and the displayed form of the line, because quotes are escaped only in the raw form.
   return ok((line) => {
-    if (!isAtLeast(line.level, least)) return false;
+    if (!isAtLeast(line.level, minLevel)) return false;
     const { text } = foldLine(line);
     return pattern.value(text) || (text !== line.message && pattern.value(line.message));
   });
 }
 
-const BOOTS: Readonly<Record<string, string>> = { current: "0", previous: "-1" };
+const BOOT_OFFSETS: Readonly<Record<string, string>> = { current: "0", previous: "-1" };
 
-async function readSource(context: RouteContext): Promise<Result<JournalSource, Problem>> {
+async function resolveSource(context: RouteContext): Promise<Result<JournalSource, Problem>> {
   const { query, services } = context;
-  const [name, named] = [query.get("unit"), query.get("boot")];
-  const offset = named === null ? undefined : Object.hasOwn(BOOTS, named) ? BOOTS[named] : named;
+  const [name, bootParam] = [query.get("unit"), query.get("boot")];
+  const offset =
+    bootParam === null ? undefined : Object.hasOwn(BOOT_OFFSETS, bootParam) ? BOOT_OFFSETS[bootParam] : bootParam;
   if (offset !== undefined && !/^(?:0|-[1-9]\d{0,3})$/.test(offset)) {
     return invalidQuery("boot is current, previous, or -2 for the one before that");
   }
@@ -155,37 +159,40 @@ async function readSource(context: RouteContext): Promise<Result<JournalSource, 
   if (boot !== undefined && boot < 0 && isTrue(query.get("follow"))) {
     return invalidQuery("an earlier boot is over: it can't be followed");
   }
-  const units = name === null ? (boot === undefined ? OWN_UNITS : []) : unitsNamed(name);
-  const unknown = problem(
+  const units = name === null ? (boot === undefined ? OWN_UNITS : []) : resolveUnits(name);
+  const unknownUnit = problem(
     404,
     `this node has no unit '${name}', and its journal knows none; \`cctl services\` lists its own`,
     {
       reason: "unknown-unit",
     },
   );
-  if (units === undefined) return err(unknown);
+  if (units === undefined) return err(unknownUnit);
   const source: JournalSource = { units, boot };
   if (!mayRead(context.role, source)) {
     const needs = `the kernel, a whole boot and other units than those of \`cctl services\` need the role operator`;
     return err(problem(403, `${needs}, and the certificate has ${context.role}`, { reason: "role" }));
   }
   const other = units === KERNEL ? undefined : units.find((unit) => !OWN_UNITS.includes(unit));
-  return other === undefined || (await isKnown(services, other)) ? ok(source) : err(unknown);
+  return other === undefined || (await isKnownUnit(services, other)) ? ok(source) : err(unknownUnit);
 }
 
-function unitsNamed(name: string): JournalSource["units"] | undefined {
+function resolveUnits(name: string): JournalSource["units"] | undefined {
   if (name === KERNEL) return KERNEL;
   const unit = unitNamed(name);
-  return unit === "corium-trial.service" ? TRIALS : unit === undefined ? undefined : [unit];
+  return unit === "corium-trial.service" ? TRIAL_UNITS : unit === undefined ? undefined : [unit];
 }
 
-/** What other programs write is not Corium's to vouch for. */
+/** The readonly role may read only Corium's units, because Corium cannot vouch for what other programs log. */
 const mayRead = (role: RouteContext["role"], { units }: JournalSource): boolean =>
   includesRole(role, "operator") ||
   (units !== KERNEL && units.length > 0 && units.every((unit) => OWN_UNITS.includes(unit)));
 
-/** A unit that has ended may be gone from systemd, and one that runs may have said nothing. */
-async function isKnown({ host }: ApiServices, unit: string): Promise<boolean> {
+/**
+ * Checks both systemd and the journal: a finished unit may be gone from systemd, and a running one may not have logged
+ * yet.
+ */
+async function isKnownUnit({ host }: ApiServices, unit: string): Promise<boolean> {
   const status = await host.systemd.status(unit);
   if (status.ok && status.value.loadState !== "not-found") return true;
   const page = await readPage(host, { units: [unit] }, { direction: "older", from: undefined, count: 1 });

@@ -6,7 +6,7 @@ import { recordBaseline } from "../../../test/support/in-service.ts";
 
 const PATH = "/v1/lifecycle/free-member";
 
-test("a controller lets go of a join that was cut off, and the audit says whose", async () => {
+test("removes the etcd member of an interrupted join, and audits its address", async () => {
   const api = await fakeApi({ halfMembers: { free: async () => ok(["192.0.2.3"]) } });
   expect((await api.call("POST", PATH)).json["reason"]).toBe("not-in-service");
   recordBaseline(api.state, "role: controller\n");
@@ -16,7 +16,7 @@ test("a controller lets go of a join that was cut off, and the audit says whose"
   expect(api.state.audit.last().at(-1)?.outcome).toContain("192.0.2.3");
 });
 
-test("one that may be joining right now is a conflict, and an etcd that says nothing no success", async () => {
+test("returns 409 while a member may still be joining, and 503 when etcd does not respond", async () => {
   for (const [code, status] of [
     ["joining", 409],
     ["etcd", 503],

@@ -1,4 +1,7 @@
-/** Letting go of a controller whose join was cut off: it keeps itself and every other one out of etcd. */
+/**
+ * The route that removes the etcd member of a controller whose join was interrupted. Such a member blocks itself and
+ * every other controller from joining.
+ */
 import type { FreeMemberAnswer } from "../../../api/wire.ts";
 import { onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
@@ -12,11 +15,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
     path: "/v1/lifecycle/free-member",
     role: "operator",
     summary: "on a controller: let go of members of etcd that have begun to join and are not through; never of others",
-    run: freeMember,
+    run: handleFreeMember,
   },
 ];
 
-async function freeMember({ services, note }: RouteContext): Promise<Reply<"freeMember">> {
+async function handleFreeMember({ services, note }: RouteContext): Promise<Reply<"freeMember">> {
   const controller = onController(services);
   if (!controller.ok) return controller.error;
   const freed = await services.halfMembers.free();

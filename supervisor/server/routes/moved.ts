@@ -4,8 +4,8 @@ import { json, problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
-const ANSWER_FIRST_MS = 1_000;
-const CONFLICTS = ["same-board", "resetting"];
+const RESPONSE_DELAY_MS = 1_000;
+const CONFLICT_CODES = ["same-board", "resetting"];
 
 export const MOVED_ROUTES: readonly Route[] = [
   {
@@ -14,31 +14,35 @@ export const MOVED_ROUTES: readonly Route[] = [
     path: "/v1/lifecycle/moved",
     role: "admin",
     summary: "record this board as the node's own, then restart with k0s and the overlay",
-    run: moved,
+    run: handleRecordMove,
   },
 ];
 
-/** Changes that reach neither the cluster nor the overlay. A new route is refused on another board until it is listed. */
+/**
+ * Matches the changes that affect neither the cluster nor the overlay. While the disk runs in a different machine, any
+ * other changing route is refused, including new ones.
+ */
 const LOCAL_CHANGES = /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|ca\/revoke$|luks\/|disks\/|arrays\/)/;
 
+/** Returns true if a route may be used while the node is held back because its disk last ran in a different machine. */
 export const isOpenOnOtherBoard = ({ method, path }: Pick<Route, "method" | "path">): boolean =>
   method === "GET" || LOCAL_CHANGES.test(path);
 
-async function moved({ services, requester }: RouteContext): Promise<Reply<"recordMove">> {
+async function handleRecordMove({ services, requester }: RouteContext): Promise<Reply<"recordMove">> {
   const { host, paths, state } = services;
   const board = await recordMove(host, paths);
   if (!board.ok) {
     const reason = board.error.code;
-    return problem(CONFLICTS.includes(reason) ? 409 : 503, sentence(board.error), { reason });
+    return problem(CONFLICT_CODES.includes(reason) ? 409 : 503, sentence(board.error), { reason });
   }
   const message = `${nameOf(requester)} says that this node moved from board ${board.value.recorded} to ${board.value.found}`;
-  void restartSoon(services);
+  void restartAfterDelay(services);
   state.events.add({ atMs: host.clock.nowMs(), kind: "moved", severity: "info", message });
   return json(202, { rebooting: true });
 }
 
-async function restartSoon({ host, state }: RouteContext["services"]): Promise<void> {
-  await host.clock.sleep(ANSWER_FIRST_MS);
+async function restartAfterDelay({ host, state }: RouteContext["services"]): Promise<void> {
+  await host.clock.sleep(RESPONSE_DELAY_MS);
   const restarted = await restartMoved(host);
   if (restarted.ok) return;
   state.events.add({ atMs: host.clock.nowMs(), kind: "moved", severity: "error", message: sentence(restarted.error) });

@@ -10,7 +10,7 @@ export const OPENAPI_ROUTE: Route = {
   hasEtag: true,
   needsNoState: true,
   async run({ services }) {
-    // Not before it is asked for: most nodes never are, and keep the memory.
+    // The import is lazy to save memory, because most nodes never serve this document.
     const { default: page } = await import("../../../api/openapi.json");
     return jsonWithEtag({ ...page, info: { ...page.info, version: services.version } });
   },

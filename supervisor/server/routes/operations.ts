@@ -28,7 +28,7 @@ export const OPERATION_ROUTES: readonly Route[] = [
       { name: "limit", type: "integer", description: `at most 1 to ${MAX_LIMIT}, default ${LIST_LIMIT}` },
       { name: "after", type: "string", description: "the next of the page before: those that are older" },
     ],
-    run: list,
+    run: handleListOperations,
   },
   {
     id: "getOperation",
@@ -43,9 +43,9 @@ export const OPERATION_ROUTES: readonly Route[] = [
     ],
     run(context) {
       const operation = context.services.state.operations.get(context.params["id"] ?? "");
-      if (operation === undefined) return unknownOperation(context);
+      if (operation === undefined) return unknownOperationProblem(context);
       return isTrue(context.query.get("follow"))
-        ? streamOf(context, follow(context, operation.id))
+        ? streamOf(context, followOperation(context, operation.id))
         : json(200, withConfirmation(context.services.state, operation));
     },
   },
@@ -63,7 +63,7 @@ export const OPERATION_ROUTES: readonly Route[] = [
       },
     ],
     refuses: { 404: "there is no such operation" },
-    run: (context) => resume(context, "confirm"),
+    run: (context) => handleConfirmOrCancel(context, "confirm"),
   },
   {
     id: "cancelOperation",
@@ -72,7 +72,7 @@ export const OPERATION_ROUTES: readonly Route[] = [
     role: "admin",
     summary: "take an apply back that waits to be confirmed: everything is as before",
     refuses: { 404: "there is no such operation" },
-    run: (context) => resume(context, "take-back"),
+    run: (context) => handleConfirmOrCancel(context, "take-back"),
   },
   {
     id: "retryOperation",
@@ -88,21 +88,22 @@ export const OPERATION_ROUTES: readonly Route[] = [
         description: "true: what this node itself made may be lost, once, where its document says wipe",
       },
     ],
-    run: retry,
+    run: handleRetry,
   },
 ];
 
-const unknownOperation = ({ params }: Pick<RouteContext, "params">): Problem =>
+const unknownOperationProblem = ({ params }: Pick<RouteContext, "params">): Problem =>
   problem(404, `there is no operation ${params["id"] ?? ""}; \`cctl operations\` lists them`, {
     reason: "unknown-operation",
   });
 
-function list(context: RouteContext): Reply<"listOperations"> {
+function handleListOperations(context: RouteContext): Reply<"listOperations"> {
   const { operations } = context.services.state;
   const limit = readCount(context.query, "limit", MAX_LIMIT);
   if (!limit.ok) return limit.error;
   const after = context.query.get("after") ?? undefined;
-  if (after !== undefined && operations.get(after) === undefined) return unknownOperation({ params: { id: after } });
+  if (after !== undefined && operations.get(after) === undefined)
+    return unknownOperationProblem({ params: { id: after } });
   const count = limit.value ?? LIST_LIMIT;
   const found = operations.list(count + 1, after);
   const next = found.length > count ? found[count - 1]?.id : undefined;
@@ -112,23 +113,23 @@ function list(context: RouteContext): Reply<"listOperations"> {
   } satisfies OperationsAnswer);
 }
 
-async function* follow({ services, wire }: RouteContext, id: string): AsyncGenerator<Found<Operation>> {
+async function* followOperation({ services, wire }: RouteContext, id: string): AsyncGenerator<Found<Operation>> {
   const { operations } = services.state;
-  let told: number | undefined;
+  let sentRevision: number | undefined;
   while (!wire.signal().aborted) {
     const revision = operations.revision(id);
-    const changed = revision === told ? [] : [operations.get(id)];
-    told = revision;
+    const changed = revision === sentRevision ? [] : [operations.get(id)];
+    sentRevision = revision;
     const lines = changed.filter((operation) => operation !== undefined);
     yield { lines, isLast: changed.some((operation) => operation === undefined || isOver(operation.phase)) };
     await services.host.clock.sleep(POLL_MS, wire.signal());
   }
 }
 
-async function resume(context: RouteContext, word: Word): Promise<Reply<"confirmOperation">> {
+async function handleConfirmOrCancel(context: RouteContext, word: Word): Promise<Reply<"confirmOperation">> {
   const { services, params, wire } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
-  if (operation === undefined) return unknownOperation(context);
+  if (operation === undefined) return unknownOperationProblem(context);
   const isOfNewCa = wire.caller.kind === "operator" && wire.caller.isOfNewCa === true;
   const isLast = isTrue(context.query.get("last"));
   const teller = { connection: wire.connection, isOfNewCa, isInReach: wire.isInReach === true, isLast };
@@ -138,10 +139,10 @@ async function resume(context: RouteContext, word: Word): Promise<Reply<"confirm
   return refusalOf(outcome);
 }
 
-async function retry(context: RouteContext): Promise<Reply<"retryOperation">> {
+async function handleRetry(context: RouteContext): Promise<Reply<"retryOperation">> {
   const { services, params } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
-  if (operation === undefined) return unknownOperation(context);
+  if (operation === undefined) return unknownOperationProblem(context);
   if (operation.kind !== "bootstrap" && operation.kind !== "install") {
     return problem(409, `an operation of kind ${operation.kind} is not retried; ask for it again`, {
       reason: "not-retryable",

@@ -1,4 +1,4 @@
-/** Trying a registry's password, as a rotation does before it is confirmed. */
+/** The route that tests a registry password, which a rotation does before it is confirmed. */
 import { z } from "zod";
 
 import type { LoginAnswer } from "../../../api/wire.ts";
@@ -20,11 +20,11 @@ export const REGISTRY_ROUTES: readonly Route[] = [
     summary: "try the password that the node pulls with now, at a registry of its document",
     schema: loginSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: login,
+    run: handleRegistryLogin,
   }),
 ];
 
-async function login({
+async function handleRegistryLogin({
   services,
   body,
 }: RouteContext<z.output<typeof loginSchema>>): Promise<Reply<"tryRegistryLogin">> {

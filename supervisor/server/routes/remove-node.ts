@@ -1,4 +1,4 @@
-/** A machine that is gone for good can't leave its cluster: a controller takes it out. */
+/** A machine that is permanently gone cannot leave its cluster, so a controller removes it. */
 import { z } from "zod";
 
 import { mayBeSeveral } from "../../../apply/cluster-content.ts";
@@ -23,30 +23,30 @@ export const REMOVE_NODE_ROUTES: readonly Route[] = [
       node: z.string().refine(isDnsName, "no host name").meta({ description: "its host name" }),
     }),
     limitBytes: SMALL_BODY_BYTES,
-    run: removeNode,
+    run: handleRemoveNode,
   }),
 ];
 
-const refusal = (error: AppError): Problem =>
+const toProblemResponse = (error: AppError): Problem =>
   problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, sentence(error), { reason: error.code });
 
-async function removeNode({
+async function handleRemoveNode({
   services,
   body,
   isDryRun,
 }: RouteContext<{ readonly node: string }>): Promise<Reply<"removeNode">> {
-  const own = onController(services);
-  if (!own.ok) return own.error;
+  const controller = onController(services);
+  if (!controller.ok) return controller.error;
   const { host, state } = services;
   const name = body.node.toLowerCase();
-  if (name === own.value.baseline.hostname.toLowerCase())
+  if (name === controller.value.baseline.hostname.toLowerCase())
     return problem(409, `${name} is this node`, { reason: "alive" });
-  const found = await findRemains(host, name, mayBeSeveral(own.value.document));
-  if (!found.ok) return refusal(found.error);
+  const found = await findRemains(host, name, mayBeSeveral(controller.value.document));
+  if (!found.ok) return toProblemResponse(found.error);
   const { member, hasNode, others } = found.value;
   if (!isDryRun && (hasNode || member !== undefined)) {
     const removed = await removeRemains(host, found.value);
-    if (!removed.ok) return refusal(removed.error);
+    if (!removed.ok) return toProblemResponse(removed.error);
     const message = `${name} was taken out of the cluster${member === undefined ? "" : ", and out of etcd"}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "node-removed", severity: "warning", message });
   }

@@ -13,8 +13,8 @@ const paths = nodePaths();
 const route = "/v1/lifecycle/reset";
 const unit = "/etc/systemd/system/k0scontroller.service";
 
-async function node(of: { readonly role?: string; readonly members?: string } = {}) {
-  const { role = "single", members } = of;
+async function createNode(options: { readonly role?: string; readonly members?: string } = {}) {
+  const { role = "single", members } = options;
   const host = fakeHost({
     files: { "/proc/sys/kernel/hostname": "node1\n", [unit]: "[Service]\n" },
     programs: {
@@ -38,15 +38,15 @@ async function node(of: { readonly role?: string; readonly members?: string } = 
   return { api, host, state, changes, disk };
 }
 
-const intentOf = (host: { text(path: string): string | undefined }) =>
+const readResetIntent = (host: { text(path: string): string | undefined }) =>
   parseIntent(host.text(paths.resetIntent) ?? "", paths.resetIntent);
 
 describe("POST /v1/lifecycle/reset", () => {
-  test("a dry run names what is erased, kept and left, and writes nothing", async () => {
-    const { api, changes, state } = await node();
-    const answer = await api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
-    expect(answer.status).toBe(200);
-    const { erased, kept, left, skipped } = answer.json as Readonly<Record<string, readonly string[]>>;
+  test("a dry run lists what is erased, kept and left, and writes nothing", async () => {
+    const { api, changes, state } = await createNode();
+    const response = await api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
+    expect(response.status).toBe(200);
+    const { erased, kept, left, skipped } = response.json as Readonly<Record<string, readonly string[]>>;
     expect(erased?.join("\n")).toContain("node1 of cluster shop");
     expect(kept?.join("\n")).toContain("data disk media");
     expect(kept?.join("\n")).toContain("both slots");
@@ -60,16 +60,16 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(state.operations.list()).toEqual([]);
   });
 
-  test("the only controller is refused without destroyCluster, and nothing was changed", async () => {
-    const { api, changes, state } = await node();
+  test("refuses the only controller without destroyCluster, and changes nothing", async () => {
+    const { api, changes, state } = await createNode();
     const refused = await api.call("POST", route, { json: { confirm: "node1" } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "last-controller"]);
     expect(refused.json["error"]).toContain("destroyCluster");
     expect([changes(), state.operations.list()]).toEqual([[], []]);
   });
 
-  test("another node's name, or none, is refused and nothing was changed", async () => {
-    const { api, changes } = await node();
+  test("refuses a wrong or missing node name, and changes nothing", async () => {
+    const { api, changes } = await createNode();
     for (const confirm of ["node2", "NODE1", "", undefined]) {
       const json = { destroyCluster: true, ...(confirm === undefined ? {} : { confirm }) };
       const refused = await api.call("POST", route, { json });
@@ -79,8 +79,8 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(changes()).toEqual([]);
   });
 
-  test("only an admin resets, and only an admin may look what it would do", async () => {
-    const { api, changes } = await node();
+  test("requires the admin role, also for a dry run", async () => {
+    const { api, changes } = await createNode();
     for (const role of ["readonly", "operator"] as const)
       for (const path of [route, `${route}?dryRun=true`]) {
         const refused = await api.call("POST", path, {
@@ -90,20 +90,20 @@ describe("POST /v1/lifecycle/reset", () => {
         expect([role, path, refused.status]).toEqual([role, path, 403]);
       }
     expect(changes()).toEqual([]);
-    const done = await api.call("POST", route, {
+    const response = await api.call("POST", route, {
       as: operator("admin"),
       json: { confirm: "node1", destroyCluster: true },
     });
-    expect(done.status).toBe(202);
+    expect(response.status).toBe(202);
   });
 
-  test("what was answered is on disk: the intent, the operation, and who asked", async () => {
-    const { api, host, state, changes } = await node();
+  test("stores the intent, the operation and the requester before responding", async () => {
+    const { api, host, state, changes } = await createNode();
     const json = { confirm: "node1", destroyCluster: true, wipeDisks: true };
-    const begun = await api.call("POST", route, { as: operator("admin"), json });
-    expect(begun.json).toMatchObject({ status: "resetting", hostname: "node1" });
+    const response = await api.call("POST", route, { as: operator("admin"), json });
+    expect(response.json).toMatchObject({ status: "resetting", hostname: "node1" });
     const operation = state.operations.running();
-    expect(operation).toMatchObject({ kind: "reset", id: begun.json["operation"], phase: "running" });
+    expect(operation).toMatchObject({ kind: "reset", id: response.json["operation"], phase: "running" });
     expect(operation?.steps.map(({ id }) => id)).toEqual([
       "reset:stop",
       "reset:unmount",
@@ -112,7 +112,7 @@ describe("POST /v1/lifecycle/reset", () => {
       "reset:files",
       "reset:state",
     ]);
-    expect(intentOf(host)).toMatchObject({
+    expect(readResetIntent(host)).toMatchObject({
       ok: true,
       value: { isWipingDisks: true, mayDestroyCluster: true, requestedBy: "operator alice", restarts: 0 },
     });
@@ -122,8 +122,8 @@ describe("POST /v1/lifecycle/reset", () => {
     expect([busy.status, busy.json["reason"], busy.json["operation"]]).toEqual([409, "busy", operation?.id]);
   });
 
-  test("while an apply waits to be confirmed it is refused with the way out, and nothing was begun", async () => {
-    const { api, host, state } = await node();
+  test("refuses while an apply awaits confirmation, and says how to proceed", async () => {
+    const { api, host, state } = await createNode();
     const open = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     if (!open.ok) throw new Error("busy");
     state.operations.phase(open.value.id, "awaiting-confirmation", 2);
@@ -135,8 +135,8 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(host.text(paths.resetIntent)).toBeUndefined();
   });
 
-  test("a reset that can't be begun leaves neither intent nor an operation that runs for ever", async () => {
-    const { api, host, state } = await node();
+  test("leaves no intent and no running operation if the reset fails to start", async () => {
+    const { api, host, state } = await createNode();
     host.unitTable.delete("corium-reset.service");
     const failed = await api.call("POST", route, { json: { confirm: "node1", destroyCluster: true } });
     expect([failed.status, failed.json["reason"]]).toEqual([503, "not-begun"]);
@@ -144,37 +144,37 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(state.operations.list()).toMatchObject([{ kind: "reset", phase: "failed" }]);
   });
 
-  test("one that failed in the middle can be asked for again, with no cluster to ask", async () => {
-    const { api, host } = await node({ role: "controller" });
+  test("accepts a repeated request after a partial reset, without contacting the cluster", async () => {
+    const { api, host } = await createNode({ role: "controller" });
     host.put(paths.resetErasing, "");
     const again = await api.call("POST", route, { json: { confirm: "node1" } });
     expect(again.status).toBe(202);
     expect(again.json["skipped"]).toEqual(["draining and leaving etcd: k0s does not run here"]);
   });
 
-  test("etcd that does not answer, or would lose its quorum, is refused by name", async () => {
-    const silent = await node({ role: "controller" });
+  test("refuses with the cause when etcd is unreachable or would lose quorum", async () => {
+    const silent = await createNode({ role: "controller" });
     const refused = await silent.api.call("POST", route, { json: { confirm: "node1" } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "quorum"]);
     expect(refused.json["error"]).toContain("etcd is away");
     const members = JSON.stringify({
       members: { node1: "https://192.0.2.1:2380", node2: "https://192.0.2.2:2380", node3: "https://192.0.2.3:2380" },
     });
-    const lost = await node({ role: "controller", members });
+    const lost = await createNode({ role: "controller", members });
     lost.host.setHttp(async ({ url }) => ({
       ok: false,
       error: { code: url.includes("192.0.2.2") ? "tls" : "timeout", message: "no" },
     }));
-    const weak = await lost.api.call("POST", route, { json: { confirm: "node1" } });
-    expect([weak.status, weak.json["reason"]]).toEqual([409, "quorum"]);
-    expect(weak.json["error"]).toContain("node3 can't be reached");
+    const noQuorum = await lost.api.call("POST", route, { json: { confirm: "node1" } });
+    expect([noQuorum.status, noQuorum.json["reason"]]).toEqual([409, "quorum"]);
+    expect(noQuorum.json["error"]).toContain("node3 can't be reached");
     lost.host.setHttp(async () => ({ ok: false, error: { code: "tls", message: "who are you" } }));
     const fine = await lost.api.call("POST", route, { json: { confirm: "node1" } });
     expect(fine.status).toBe(202);
     expect(lost.state.operations.running()?.steps[0]?.id).toBe("reset:leave");
   });
 
-  test("a live system has nothing to reset", async () => {
+  test("refuses on a live system", async () => {
     const { call } = await fakeApi();
     const refused = await call("POST", route, { json: { confirm: "corium" } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "live"]);

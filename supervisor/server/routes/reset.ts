@@ -16,7 +16,7 @@ const resetSchema = z.strictObject({
     .optional()
     .meta({ description: "it is held back on another board, and is a clone: new machine-id, cluster left alone" }),
 });
-type Body = z.output<typeof resetSchema>;
+type ResetRequestBody = z.output<typeof resetSchema>;
 
 export const RESET_ROUTES: readonly Route[] = [
   withBody({
@@ -28,21 +28,26 @@ export const RESET_ROUTES: readonly Route[] = [
     query: [{ name: "dryRun", type: "boolean", description: "true: only say what would be erased, kept and left" }],
     schema: resetSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: reset,
+    run: handleReset,
   }),
 ];
 
-/** Something about the machine, its cluster or the request has to change first. */
-const CONFLICTS = ["last-controller", "quorum", "unreadable", "busy", "other-board", "same-board"];
+/** These errors mean that the machine, its cluster or the request must change before a reset can succeed. */
+const CONFLICT_CODES = ["last-controller", "quorum", "unreadable", "busy", "other-board", "same-board"];
 
-async function reset({ services, body, isDryRun, requester }: RouteContext<Body>): Promise<Reply<"reset">> {
+async function handleReset({
+  services,
+  body,
+  isDryRun,
+  requester,
+}: RouteContext<ResetRequestBody>): Promise<Reply<"reset">> {
   const service = services.reset;
   if (service === undefined) return problem(409, "a live system keeps nothing: restart it", { reason: "live" });
   const { hostname } = await readMachine(services.host);
   if (hostname === "") return problem(503, "the host name can't be read; try again", { reason: "hostname" });
   if (!isDryRun && body.confirm !== hostname) {
-    const given = body.confirm === undefined ? "nothing" : `'${body.confirm}'`;
-    return problem(409, `this node is '${hostname}', and the request confirms ${given}; nothing was changed`, {
+    const confirmedName = body.confirm === undefined ? "nothing" : `'${body.confirm}'`;
+    return problem(409, `this node is '${hostname}', and the request confirms ${confirmedName}; nothing was changed`, {
       reason: "confirm",
     });
   }
@@ -53,19 +58,19 @@ async function reset({ services, body, isDryRun, requester }: RouteContext<Body>
   };
   const planned = await service.plan(request);
   if (!planned.ok)
-    return problem(CONFLICTS.includes(planned.error.code) ? 409 : 503, sentence(planned.error), {
+    return problem(CONFLICT_CODES.includes(planned.error.code) ? 409 : 503, sentence(planned.error), {
       reason: planned.error.code,
     });
   const { leave, erase, erased, kept, left, skipped } = planned.value.plan;
   const steps = [...leave, ...erase].map(({ id, title }) => ({ id, title }));
-  const answer: ResetAnswer = { status: "planned", hostname, erased, kept, left, skipped, steps };
-  if (isDryRun) return json(200, answer);
-  const begun = await service.begin(request, planned.value, requester);
-  if (begun.ok)
-    return json(202, { ...answer, status: "resetting", operation: begun.value.operation } satisfies ResetAnswer);
-  const { operation } = begun.error;
-  return problem(begun.error.code === "busy" ? 409 : 503, sentence(begun.error), {
-    reason: begun.error.code,
+  const response: ResetAnswer = { status: "planned", hostname, erased, kept, left, skipped, steps };
+  if (isDryRun) return json(200, response);
+  const started = await service.begin(request, planned.value, requester);
+  if (started.ok)
+    return json(202, { ...response, status: "resetting", operation: started.value.operation } satisfies ResetAnswer);
+  const { operation } = started.error;
+  return problem(started.error.code === "busy" ? 409 : 503, sentence(started.error), {
+    reason: started.error.code,
     ...(operation === undefined ? {} : { operation }),
   });
 }

@@ -1,4 +1,4 @@
-/** The routes of a restore, on a machine in memory: in service, and before its first boot. */
+/** Tests the restore routes on an in-memory machine, both in service and before its first boot. */
 import { describe, expect, test } from "bun:test";
 import type { BackupFacts } from "../../../lib/archive/model.ts";
 import { fail } from "../../../lib/core/app-error.ts";
@@ -33,7 +33,7 @@ import { until } from "../../../sandbox/until.ts";
 
 const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: n1 }\n";
 const CONTROLLER = SINGLE.replace("single", "controller");
-const THREE: Partial<BackupFacts> = {
+const THREE_CONTROLLERS: Partial<BackupFacts> = {
   role: "controller",
   datastore: "etcd",
   controllers: [
@@ -61,8 +61,8 @@ const WITH_STACKS = k0sArchive({
   ...Object.fromEntries([...OWN_MANIFESTS, "site/cm.yaml"].map((name) => [`manifests/${name}`, "the backup's"])),
 });
 
-/** In service where it has a document. */
-async function machine(document?: string, more: Partial<RestorePorts> = {}) {
+/** Creates a machine, which is in service if a document is given. */
+async function createMachine(document?: string, more: Partial<RestorePorts> = {}) {
   const of = world(document);
   const { host, state } = of;
   canRestore(host);
@@ -78,7 +78,7 @@ async function machine(document?: string, more: Partial<RestorePorts> = {}) {
   const api = await fakeApi({ host, state, restore: restoreService(host, state, { readInventory, ...more }) });
   const ended = () =>
     until("it is over", async () => state.operations.list().find((one, at) => at === 0 && isOver(one.phase)));
-  // The upload itself stays for half an hour, encrypted.
+  // The encrypted upload stays on disk for half an hour, so the snapshot ignores it.
   const snapshot = () =>
     JSON.stringify([
       host
@@ -87,14 +87,14 @@ async function machine(document?: string, more: Partial<RestorePorts> = {}) {
         .map((path) => [path, host.text(path)]),
       state.operations.list(),
     ]);
-  const answerAt = (...doors: readonly string[]) =>
-    host.setHttp(async ({ url }) => fail(doors.includes(new URL(url).host) ? "tls" : "refused", "no"));
+  const answerAt = (...addresses: readonly string[]) =>
+    host.setHttp(async ({ url }) => fail(addresses.includes(new URL(url).host) ? "tls" : "refused", "no"));
   return { of, host, state, api, firstBoot, ended, snapshot, answerAt };
 }
 
 describe("a node in service", () => {
-  test("SQLite is restored over its old data without its old log, and nothing readable is left anywhere", async () => {
-    const { host, api, ended } = await machine(SINGLE);
+  test("replaces the SQLite datastore, drops its old WAL, and leaves no plaintext copies", async () => {
+    const { host, api, ended } = await createMachine(SINGLE);
     const { status, answer } = await askToRestore(api, await openedBackup());
     expect([status, answer.onto, answer.former]).toEqual([202, "in-service", []]);
     expect(await ended()).toMatchObject({ id: answer.operation, kind: "restore", phase: "succeeded" });
@@ -109,7 +109,7 @@ describe("a node in service", () => {
   });
 
   test("passes the datastore through sqlite3, and restores it with a warning if that fails", async () => {
-    const { host, state, api, ended } = await machine(SINGLE);
+    const { host, state, api, ended } = await createMachine(SINGLE);
     host.programs.set("sqlite3", () => ({ exitCode: 1, stderr: "Error: database disk image is malformed\n" }));
     await askToRestore(api, await openedBackup());
     expect([(await ended()).phase, host.text(DATASTORE)]).toEqual(["succeeded", "as in the backup"]);
@@ -119,7 +119,7 @@ describe("a node in service", () => {
   });
 
   test("keeps the stacks that k0s wrote here, and takes the missing ones from the backup", async () => {
-    const { host, api, ended } = await machine(SINGLE);
+    const { host, api, ended } = await createMachine(SINGLE);
     host.put(`${MANIFESTS}/coredns/coredns.yaml`, "the node's");
     await askToRestore(api, await openedBackup({}, { k0s: WITH_STACKS }));
     expect((await ended()).phase).toBe("succeeded");
@@ -127,8 +127,8 @@ describe("a node in service", () => {
     expect(host.text(`${MANIFESTS}/coredns/coredns.yaml`)).toBe("the node's");
   });
 
-  test("an upload is unreadable on the disk, and gone after the restore", async () => {
-    const { host, api, ended } = await machine(SINGLE);
+  test("stores an upload encrypted and removes it after the restore", async () => {
+    const { host, api, ended } = await createMachine(SINGLE);
     const backup = await openedBackup();
     await askToRestore(api, backup, { isDry: true });
     expect([backup.includes("hunter2"), host.node(UPLOADING)?.content.length]).toEqual([true, backup.length]);
@@ -137,8 +137,8 @@ describe("a node in service", () => {
     expect([(await ended()).phase, host.paths("/var/corium/restore")]).toEqual(["succeeded", []]);
   });
 
-  test("an upload that the disk damages after the plan is not restored", async () => {
-    const { host, api, ended } = await machine(SINGLE);
+  test("rolls back when the upload is corrupted on disk after the plan", async () => {
+    const { host, api, ended } = await createMachine(SINGLE);
     const backup = await openedBackup();
     await askToRestore(api, backup, { isDry: true });
     const staged = Buffer.from(host.node(UPLOADING)?.content ?? []);
@@ -151,7 +151,7 @@ describe("a node in service", () => {
   });
 
   test("kills the node's containers, and the plan says so", async () => {
-    const { host, api, ended } = await machine(SINGLE);
+    const { host, api, ended } = await createMachine(SINGLE);
     const backup = await openedBackup();
     const plan = await askToRestore(api, backup, { isDry: true });
     expect(plan.json["warnings"]).toContainEqual(expect.stringContaining("every container on this node is killed"));
@@ -161,7 +161,7 @@ describe("a node in service", () => {
   });
 
   test("waits for the workload once the data is in place, and not after a rollback", async () => {
-    const { host, api, ended } = await machine(SINGLE);
+    const { host, api, ended } = await createMachine(SINGLE);
     const progress = async () => (await api.call("GET", "/v1/restore")).json["state"];
     host.programs.set("sync", () => ({ exitCode: 1 }));
     await askToRestore(api, await openedBackup());
@@ -172,7 +172,7 @@ describe("a node in service", () => {
   });
 
   test("the plan names the backup's add-ons and stacks that k0s will delete here", async () => {
-    const { host, api } = await machine(SINGLE);
+    const { host, api } = await createMachine(SINGLE);
     host.put(`${MANIFESTS}/leaving/note.txt`, "an apply has emptied this stack");
     const { answer } = await askToRestore(api, await openedBackup({ addons: ["db"] }), { isDry: true });
     expect(answer.lost.slice(1)).toEqual([
@@ -181,8 +181,8 @@ describe("a node in service", () => {
     ]);
   });
 
-  test("a dry run says what is lost, and that the document is another", async () => {
-    const { api, snapshot } = await machine(SINGLE);
+  test("a dry run lists what will be lost and warns that the document differs", async () => {
+    const { api, snapshot } = await createMachine(SINGLE);
     const before = snapshot();
     const { answer } = await askToRestore(api, await openedBackup(), { isDry: true });
     expect(answer.lost).toEqual([expect.stringContaining("since 2026-03-01T01:30:00.000Z")]);
@@ -193,8 +193,8 @@ describe("a node in service", () => {
     expect(snapshot()).toBe(before);
   });
 
-  test("a restored cluster that never answers gives way to the old data", async () => {
-    const { host, api, ended } = await machine(SINGLE);
+  test("rolls back to the old data when the restored cluster never responds", async () => {
+    const { host, api, ended } = await createMachine(SINGLE);
     const unit = host.unitTable.get("k0scontroller.service");
     if (unit === undefined) throw new Error("it has k0s");
     unit.ends = () => (host.text(DATASTORE) === "as it was" ? undefined : { afterMs: 1, says: "kine fails" });
@@ -207,26 +207,26 @@ describe("a node in service", () => {
     ]);
   });
 
-  test("one that stood down takes a restore of its own: the hold comes back with the old data, or goes with it", async () => {
-    const { host, state, api, ended } = await machine(SINGLE);
+  test("restores a fenced controller: a rollback restores the fence, and success removes it", async () => {
+    const { host, state, api, ended } = await createMachine(SINGLE);
     const unit = host.unitTable.get("k0scontroller.service");
     if (unit === undefined) throw new Error("it has k0s");
-    const holds = () => host.paths("/var/lib/corium/state/").filter((path) => path.includes("stood-down"));
+    const fenceMarkers = () => host.paths("/var/lib/corium/state/").filter((path) => path.includes("stood-down"));
     const seen = new Set<string>();
-    unit.onStart = () => ok(void seen.add(`${host.text(DATASTORE)}: ${holds().includes(stoodDownPath(paths))}`));
+    unit.onStart = () => ok(void seen.add(`${host.text(DATASTORE)}: ${fenceMarkers().includes(stoodDownPath(paths))}`));
     host.put(stoodDownPath(paths), "");
     unit.ends = () => ({ afterMs: 1, says: "kine fails" });
     await askToRestore(api, await openedBackup());
     await ended();
-    expect([holds(), readDates(state.meta)?.restore]).toEqual([[stoodDownPath(paths)], undefined]);
+    expect([fenceMarkers(), readDates(state.meta)?.restore]).toEqual([[stoodDownPath(paths)], undefined]);
     expect([...seen]).toEqual(["as in the backup: false", "as it was: true"]);
     unit.ends = () => undefined;
     await askToRestore(api, await openedBackup());
     await ended();
-    expect([holds(), readDates(state.meta)?.restore?.backupAtMs]).toEqual([[], Date.UTC(2026, 2, 1, 1, 30)]);
+    expect([fenceMarkers(), readDates(state.meta)?.restore?.backupAtMs]).toEqual([[], Date.UTC(2026, 2, 1, 1, 30)]);
   });
 
-  const cutShort = async () => (await openedBackup()).subarray(0, 3000);
+  const truncatedBackup = async () => (await openedBackup()).subarray(0, 3000);
   const withK0sFiles = (more: Readonly<Record<string, string>>) =>
     openedBackup({}, { k0s: k0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": CA, ...more }) });
   const withoutData = () => openedBackup({}, { k0s: k0sArchive({ "pki/ca.key": "its key" }) });
@@ -234,37 +234,42 @@ describe("a node in service", () => {
     ["backup-newer", "made by a newer release, 9.0.0: this is 1.2.3", () => openedBackup({ release: "9.0.0" })],
     ["backup-newer", "it had k0s v1.37.0+k0s.0", () => openedBackup({ k0sVersion: "v1.37.0+k0s.0" })],
     ["backup-newer", "its database has schema 999", () => openedBackup({ stateSchema: 999 })],
-    ["backup-foreign", "is no backup", cutShort],
+    ["backup-foreign", "is no backup", truncatedBackup],
     ["backup-changed", "holds no datastore", withoutData],
     ["backup-changed", "is damaged", () => openedBackup({}, { k0s: Buffer.from("text") })],
     ["backup-changed", "holds no pki/ca.key", () => withK0sFiles({})],
     ["backup-changed", "a path that leads outside", () => withK0sFiles({ "pki/ca.key": "its key", "pki/../../x": "" })],
     ["other-cluster", "another cluster (shop of n1)", () => openedBackup({ cluster: { name: "shop", id: "0" } })],
     ["restore-unfit", "the backup is of etcd, and this is sqlite", () => openedBackup({ datastore: "etcd" })],
-  ])("%s is refused with nothing changed: %s", async (reason, words, backup) => {
-    const { api, snapshot } = await machine(SINGLE);
+  ])("%s is refused with nothing changed: %s", async (reason, expectedText, backup) => {
+    const { api, snapshot } = await createMachine(SINGLE);
     const before = snapshot();
-    expect((await askToRestore(api, await backup())).json).toEqual({ reason, error: expect.stringContaining(words) });
+    expect((await askToRestore(api, await backup())).json).toEqual({
+      reason,
+      error: expect.stringContaining(expectedText),
+    });
     expect(snapshot()).toBe(before);
   });
 
-  test("so are a document, a lack of room, another upload, another operation and anybody but an admin", async () => {
+  test("refuses a document, a wrong hash or offset, a non-admin, a lack of space and a concurrent operation", async () => {
     const backup = await openedBackup();
-    const { api, host, state } = await machine(SINGLE);
+    const { api, host, state } = await createMachine(SINGLE);
     const reasonOf = async (...more: Parameters<typeof askToRestore>) => (await askToRestore(...more)).json["reason"];
     expect(await reasonOf(api, backup, { document: SINGLE })).toBe("in-service");
     expect(await reasonOf(api, backup, { sha256: "0" })).toBe("upload");
     expect((await api.call("PUT", "/v1/restore/backup?offset=7", { bytes: backup })).json["reason"]).toBe("upload");
     expect((await api.call("PUT", "/v1/restore/backup?offset=0", { as: operator("operator") })).status).toBe(403);
-    expect(await reasonOf((await machine(SINGLE, { freeBytes: async () => ok(100) })).api, backup)).toBe("no-room");
+    expect(await reasonOf((await createMachine(SINGLE, { freeBytes: async () => ok(100) })).api, backup)).toBe(
+      "no-room",
+    );
     beginRun({ host, state, version: "1" }, "drain", { kind: "local" });
     expect(await reasonOf(api, backup)).toBe("busy");
     expect(host.text(DATASTORE)).toBe("as it was");
   });
 
-  test("one of three is refused while another answers, and afterwards the two are gone from the cluster", async () => {
-    const { host, api, ended, answerAt } = await machine(CONTROLLER);
-    const backup = await openedBackup({ ...THREE, machineId: "another, that had this address" });
+  test("refuses while another of three controllers responds, then removes the other two from the cluster", async () => {
+    const { host, api, ended, answerAt } = await createMachine(CONTROLLER);
+    const backup = await openedBackup({ ...THREE_CONTROLLERS, machineId: "another, that had this address" });
     answerAt("192.168.1.10:2380", "192.168.1.13:2380");
     expect((await askToRestore(api, backup, { isDry: true })).answer.former).toEqual([
       { name: "n2", address: "192.168.1.12", isAnswering: false },
@@ -285,8 +290,8 @@ describe("a node in service", () => {
     ]);
   });
 
-  test("what was cut off on a data disk is not looked at before that is mounted", async () => {
-    const { host, of } = await machine(ON_ARRAY);
+  test("does not recover an interrupted restore until the data disk is mounted", async () => {
+    const { host, of } = await createMachine(ON_ARRAY);
     host.put("/var/lib/corium/state/restore-open", "");
     const recovered = await recoverRestore({ host, state: services(of).state, paths });
     expect(recovered).toMatchObject({ ok: false, error: { code: "not-mounted" } });
@@ -299,8 +304,8 @@ describe("a machine that waits for a document", () => {
   const file = (path: string, text: string) => ({ path, mode: 0o600, content: Buffer.from(text) });
   const claim = { operatorCA: "its own", fingerprint: "SHA256:own", atMs: 1, by: "document" } as const;
 
-  test("founds the cluster with the backup's document and secrets, and stays the machine that it is", async () => {
-    const { host, state, api, firstBoot } = await machine();
+  test("creates the cluster from the backup's document and secrets, but keeps its own machine identity", async () => {
+    const { host, state, api, firstBoot } = await createMachine();
     state.claim.record(claim);
     host.put("/etc/corium/secrets/newer", "given since");
     const files = [
@@ -310,7 +315,10 @@ describe("a machine that waits for a document", () => {
       file("/var/lib/corium/api/server.key", "the former machine's"),
       file("/etc/systemd/system/data.mount", "the former machine's"),
     ];
-    const { status, answer } = await askToRestore(api, await openedBackup(THREE, { document: JOINED, files }));
+    const { status, answer } = await askToRestore(
+      api,
+      await openedBackup(THREE_CONTROLLERS, { document: JOINED, files }),
+    );
     expect([status, answer.onto, api.pokes.count]).toEqual([202, "first-boot", 1]);
     expect(await firstBoot()).toBe(0);
     expect(state.baseline.get()?.document.text).toBe(`${CONTROLLER}# kept\napi: { enabled: true }\n`);
@@ -321,8 +329,8 @@ describe("a machine that waits for a document", () => {
     expect([state.claim.get()?.fingerprint, host.paths("/run/corium/restore")]).toEqual(["SHA256:own", []]);
   });
 
-  test("k0s never starts with an empty stack of its own, or with one that an earlier installation left", async () => {
-    const { host, api, firstBoot } = await machine();
+  test("starts k0s with the backup's own stacks and none left by an earlier installation", async () => {
+    const { host, api, firstBoot } = await createMachine();
     host.put(`${MANIFESTS}/helm/0_helm_extension_left.yaml`, "left on a data disk");
     host.put(`${MANIFESTS}/left/a.yaml`, "left on a data disk");
     await askToRestore(api, await openedBackup({}, { document: SINGLE, k0s: WITH_STACKS }));
@@ -330,8 +338,8 @@ describe("a machine that waits for a document", () => {
     expect(host.paths(MANIFESTS).toSorted()).toEqual(OWN_MANIFESTS.map((name) => `${MANIFESTS}/${name}`));
   });
 
-  test("the plan names the add-ons that a given document lacks, and another CNI is refused", async () => {
-    const { api, snapshot } = await machine();
+  test("lists the add-ons missing from a given document in the plan, and refuses a different CNI", async () => {
+    const { api, snapshot } = await createMachine();
     const backup = await openedBackup({ addons: ["db"] }, { document: SINGLE });
     const { answer } = await askToRestore(api, backup, { document: SINGLE, isDry: true });
     expect(answer.lost).toContainEqual(expect.stringContaining("add-on db, with its volume claims"));
@@ -344,15 +352,15 @@ describe("a machine that waits for a document", () => {
   });
 
   test("the plan lists the secrets that a controller needs to join again", async () => {
-    const { api } = await machine();
+    const { api } = await createMachine();
     const registries =
       "registries: [{ host: r.example, user: ann, passwordFrom: { file: /etc/corium/secrets/pull } }]\n";
-    const backup = await openedBackup(THREE, { document: `${JOINED}${registries}` });
+    const backup = await openedBackup(THREE_CONTROLLERS, { document: `${JOINED}${registries}` });
     expect((await askToRestore(api, backup, { isDry: true })).json).toMatchObject({ secrets: ["pull"] });
   });
 
-  test("the backup's api.allowFrom locked out whoever restored it from another network", async () => {
-    const { api, snapshot } = await machine();
+  test("refuses a backup whose api.allowFrom would lock out the caller", async () => {
+    const { api, snapshot } = await createMachine();
     const backup = await openedBackup({}, { document: `${SINGLE}api: { allowFrom: [198.51.100.0/24] }\n` });
     const before = snapshot();
     for (const isDry of [true, false]) {
@@ -364,16 +372,16 @@ describe("a machine that waits for a document", () => {
     expect((await askToRestore(api, backup, { document })).status).toBe(202);
   });
 
-  test("the former machine's proxy, CAs and bundles came along, though its new document has none", async () => {
-    const { host, api, firstBoot } = await machine();
+  test("does not restore the old machine's proxy, CA and image files if the new document has none", async () => {
+    const { host, api, firstBoot } = await createMachine();
     const rendered = [PROXY_FILE, TRUST_FILE, IMAGE_LIST];
     const backup = await openedBackup({}, { files: rendered.map((path) => file(path, "the former machine's")) });
     await askToRestore(api, backup, { document: SINGLE });
     expect([await firstBoot(), rendered.filter((path) => host.node(path) !== undefined)]).toEqual([0, []]);
   });
 
-  test("disks that it does not have are said beforehand, and a given document has others", async () => {
-    const { of, host, api, firstBoot, snapshot } = await machine();
+  test("reports missing disks up front, and accepts a document with other disks", async () => {
+    const { of, host, api, firstBoot, snapshot } = await createMachine();
     const backup = await openedBackup({}, { document: ON_ARRAY.replace("serial: A", "serial: GONE") });
     const before = snapshot();
     expect((await askToRestore(api, backup)).json["error"]).toMatch(/GONE[^]*--config/);
@@ -382,7 +390,7 @@ describe("a machine that waits for a document", () => {
     expect([await firstBoot(), of.destroyed, host.text(DATASTORE)]).toEqual([0, ["A", "B"], "as in the backup"]);
   });
 
-  test("the overlay's key goes with its address, and to no other", async () => {
+  test("restores the overlay key only if the overlay address is the same", async () => {
     const overlay = (address: string) =>
       `${SINGLE}wireguard:\n  - { name: wg0, address: ${address}/24, listenPort: 51820, generateKey: true, peers: [] }\n`;
     const key = file("/etc/systemd/network/corium-keys/wg0.key", "the node's own");
@@ -391,14 +399,14 @@ describe("a machine that waits for a document", () => {
       ["10.9.0.1", "root:systemd-network"],
       ["10.9.0.2", undefined],
     ] as const) {
-      const { host, api } = await machine();
+      const { host, api } = await createMachine();
       expect((await askToRestore(api, backup, { document: overlay(address) })).text).toContain("restoring");
       expect(host.node(key.path)?.owner).toBe(wanted as string);
     }
   });
 
   test("a stack that was handed over to GitOps is not applied again", async () => {
-    const { host, state, api, firstBoot } = await machine();
+    const { host, state, api, firstBoot } = await createMachine();
     const done = { stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 5 };
     const stack = "{ apiVersion: v1, kind: Namespace, metadata: { name: cni } }";
     const document = `${SINGLE}network: { cni: custom, handover: { mode: manual, stack: cni } }\nmanifests:\n  - { name: cni, files: [{ name: a.yaml, content: "${stack}" }] }\n`;
@@ -407,9 +415,9 @@ describe("a machine that waits for a document", () => {
     expect([await firstBoot(), state.handover.done(), host.paths("/var/lib/k0s/manifests")]).toEqual([0, done, []]);
   });
 
-  test("a former controller that is switched on meanwhile stops it before k0s is started", async () => {
-    const { of, host, api, firstBoot, answerAt } = await machine();
-    await askToRestore(api, await openedBackup(THREE, { document: CONTROLLER }));
+  test("stops before starting k0s if a stale controller has come online", async () => {
+    const { of, host, api, firstBoot, answerAt } = await createMachine();
+    await askToRestore(api, await openedBackup(THREE_CONTROLLERS, { document: CONTROLLER }));
     answerAt("192.168.1.12:2380");
     expect([await firstBoot(), host.unitTable.has("k0scontroller.service")]).toEqual([1, false]);
     expect(statusOf(of)?.error?.[0]).toContain("n2 (192.168.1.12) answers");
@@ -417,11 +425,11 @@ describe("a machine that waits for a document", () => {
     expect([await firstBoot(), host.text(DATASTORE)]).toEqual([0, "as in the backup"]);
   });
 
-  test("wherever power goes it founds no empty cluster: it goes on, or asks for the backup again", async () => {
+  test("never creates an empty cluster after a power loss: it resumes or requests the backup again", async () => {
     const backup = await openedBackup({}, { document: SINGLE });
-    const ends = new Set<string>();
-    for (let call = 1; !ends.has("undisturbed"); call += 1) {
-      const { of, host, api, firstBoot } = await machine();
+    const outcomes = new Set<string>();
+    for (let call = 1; !outcomes.has("undisturbed"); call += 1) {
+      const { of, host, api, firstBoot } = await createMachine();
       await askToRestore(api, backup);
       host.dieAt(call, "during");
       const isDead = await firstBoot().then(
@@ -429,19 +437,19 @@ describe("a machine that waits for a document", () => {
         (thrown: unknown) => thrown instanceof MachineDied || Promise.reject(thrown),
       );
       if (!isDead) {
-        ends.add("undisturbed");
+        outcomes.add("undisturbed");
         continue;
       }
       powerOn(of);
-      if ((await firstBoot()) === 0) ends.add("went on");
+      if ((await firstBoot()) === 0) outcomes.add("went on");
       else {
-        ends.add(statusOf(of)?.error?.[0] ?? "");
+        outcomes.add(statusOf(of)?.error?.[0] ?? "");
         expect(host.unitTable.has("k0scontroller.service")).toBe(false);
         expect([(await askToRestore(api, backup)).status, await firstBoot()]).toEqual([202, 0]);
       }
       expect(host.paths("/var/lib/k0s/").map((path) => host.text(path))).toEqual(["as in the backup", CA, "its key"]);
     }
-    expect([...ends]).toEqual([
+    expect([...outcomes]).toEqual([
       expect.stringContaining("restarted before the backup was restored"),
       "went on",
       "undisturbed",

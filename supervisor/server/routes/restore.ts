@@ -1,4 +1,6 @@
-/** Restoring a backup. cctl opens it with the operator's key and sends what is in it in chunks. */
+/**
+ * Routes for restoring a backup. cctl decrypts the backup with the operator's key and uploads its content in chunks.
+ */
 import { z } from "zod";
 
 import type { RestoreAnswer, UploadAnswer } from "../../../api/restore.ts";
@@ -22,13 +24,13 @@ import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
-const PIECE_BYTES = 8 * 1024 * 1024;
+const MAX_CHUNK_BYTES = 8 * 1024 * 1024;
 
 const restoreSchema = z.strictObject({
   sha256: z.string().meta({ description: "of the whole archive that was sent" }),
   document: z.string().optional().meta({ description: "for a machine that waits for one, instead of the backup's" }),
 });
-type Body = z.output<typeof restoreSchema>;
+type RestoreRequestBody = z.output<typeof restoreSchema>;
 
 export const RESTORE_ROUTES: readonly Route[] = [
   {
@@ -46,7 +48,7 @@ export const RESTORE_ROUTES: readonly Route[] = [
       },
     ],
     bytes: "at most 8 MiB of the tar archive that is in a backup's age file",
-    run: receive,
+    run: handleUploadRestore,
   },
   {
     id: "getRestore",
@@ -71,64 +73,65 @@ export const RESTORE_ROUTES: readonly Route[] = [
     ],
     schema: restoreSchema,
     limitBytes: DOCUMENT_BODY_BYTES,
-    run: (context) => oneAtATime(context.services, () => restore(context)),
+    run: (context) => oneAtATime(context.services, () => handleRestore(context)),
   }),
 ];
 
-const live = (): Problem => problem(409, "a live system keeps nothing: install it first", { reason: "live" });
+const liveSystemProblem = (): Problem =>
+  problem(409, "a live system keeps nothing: install it first", { reason: "live" });
 
-const refused = (error: AppError): Problem =>
+const toProblemResponse = (error: AppError): Problem =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
 
-async function receive({ services, query, wire }: RouteContext): Promise<Reply<"uploadRestore">> {
-  if (services.restore === undefined) return live();
+async function handleUploadRestore({ services, query, wire }: RouteContext): Promise<Reply<"uploadRestore">> {
+  if (services.restore === undefined) return liveSystemProblem();
   const offset = query.get("offset") ?? "";
   if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset is a number of bytes", { reason: "invalid-query" });
   const chunks: Uint8Array[] = [];
-  const read = await wire.readBytes(PIECE_BYTES, async (chunk) => chunks.push(chunk) > 0);
-  if (!read.ok) return bodyRefusal(read.error, PIECE_BYTES);
+  const read = await wire.readBytes(MAX_CHUNK_BYTES, async (chunk) => chunks.push(chunk) > 0);
+  if (!read.ok) return bodyRefusal(read.error, MAX_CHUNK_BYTES);
   const added = await services.restore.upload.add(Number(offset), Buffer.concat(chunks));
-  return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : refused(added.error);
+  return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : toProblemResponse(added.error);
 }
 
-async function restore({
+async function handleRestore({
   services,
   body,
   isDryRun,
   requester,
   note,
   wire,
-}: RouteContext<Body>): Promise<Reply<"restore">> {
+}: RouteContext<RestoreRequestBody>): Promise<Reply<"restore">> {
   const ports = services.restore;
-  if (ports === undefined) return live();
+  if (ports === undefined) return liveSystemProblem();
   const uploaded = ports.upload.whole(body.sha256);
-  if (!uploaded.ok) return refused(uploaded.error);
+  if (!uploaded.ok) return toProblemResponse(uploaded.error);
   const planned = await planRestore(ports, uploaded.value, body.document);
-  if (!planned.ok) return refused(planned.error);
-  const answer = describeRestore(planned.value);
-  if (answer.onto === "first-boot") {
+  if (!planned.ok) return toProblemResponse(planned.error);
+  const description = describeRestore(planned.value);
+  if (description.onto === "first-boot") {
     const lockOut = refuseLockOut(planned.value.document, wire, "give a document that has it with --config");
     if (lockOut !== undefined) return lockOut;
   }
-  if (isDryRun) return json(200, { status: "planned", ...answer } satisfies RestoreAnswer);
+  if (isDryRun) return json(200, { status: "planned", ...description } satisfies RestoreAnswer);
 
-  const alone = refuseAnswering(planned.value.answering);
-  if (!alone.ok) return refused(alone.error);
+  const staleControllerCheck = refuseAnswering(planned.value.answering);
+  if (!staleControllerCheck.ok) return toProblemResponse(staleControllerCheck.error);
   const busy = await refuseBusy(services);
   if (busy !== undefined) return busy;
   const accepted = await uploaded.value.accept();
-  if (!accepted.ok) return refused(accepted.error);
-  note(`the backup of ${answer.backup.hostname} from ${answer.backup.at}`);
-  const restoring: RestoreAnswer = { status: "restoring", ...answer };
-  if (answer.onto === "first-boot") {
+  if (!accepted.ok) return toProblemResponse(accepted.error);
+  note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);
+  const restoring: RestoreAnswer = { status: "restoring", ...description };
+  if (description.onto === "first-boot") {
     const staged = await stageRestore(ports, planned.value);
     if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
     return (await acceptDocument(services, planned.value.text, requester, "apply")) ?? json(202, restoring);
   }
-  const begun = beginRestore(ports, planned.value, requester);
-  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation: begun.operation });
-  begun.ended.catch((thrown: unknown) => ports.say(`the restore broke off: ${String(thrown)}`));
-  return json(202, { ...restoring, operation: begun.operation } satisfies RestoreAnswer);
+  const started = beginRestore(ports, planned.value, requester);
+  if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
+  started.ended.catch((thrown: unknown) => ports.say(`the restore broke off: ${String(thrown)}`));
+  return json(202, { ...restoring, operation: started.operation } satisfies RestoreAnswer);
 }
 
 async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<Problem | undefined> {

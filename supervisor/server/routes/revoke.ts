@@ -8,9 +8,9 @@ import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 
-const MAX_AT_ONCE = 5_000;
-/** The audit has one line for a request, however many it brings. */
-const MAX_NOTED = 8;
+const MAX_CERTIFICATES_PER_REQUEST = 5_000;
+/** The audit log has one line per request, which lists at most this many serial numbers. */
+const MAX_AUDITED_SERIALS = 8;
 
 const certificateSchema = z.strictObject({
   serial: z.string().refine((text) => spellSerial(text) !== undefined, "wanted a serial number in hex"),
@@ -20,12 +20,12 @@ const revokeSchema = z.strictObject({
   certificates: z
     .array(certificateSchema)
     .min(1)
-    .max(MAX_AT_ONCE)
+    .max(MAX_CERTIFICATES_PER_REQUEST)
     .meta({
-      description: `at most ${MAX_AT_ONCE}, each with serial in hex, and issuer (RFC 4514) unless it is the node's CA`,
+      description: `at most ${MAX_CERTIFICATES_PER_REQUEST}, each with serial in hex, and issuer (RFC 4514) unless it is the node's CA`,
     }),
 });
-type Body = z.output<typeof revokeSchema>;
+type RevokeRequest = z.output<typeof revokeSchema>;
 
 export const REVOKE_ROUTES: readonly Route[] = [
   withBody({
@@ -37,7 +37,7 @@ export const REVOKE_ROUTES: readonly Route[] = [
     refuses: { 409: "one of them is the certificate of the call (own-certificate), or the node obeys no CA" },
     schema: revokeSchema,
     limitBytes: DOCUMENT_BODY_BYTES,
-    run: revoke,
+    run: handleRevoke,
   }),
   {
     id: "listRevoked",
@@ -54,33 +54,42 @@ export const REVOKE_ROUTES: readonly Route[] = [
   },
 ];
 
-/** Nothing is awaited between the look at the caller and the write: of two admins who revoke each other, one stays. */
-function revoke({ services, body, wire, note, isStillAllowed }: RouteContext<Body>): Reply<"revokeCertificates"> {
+/**
+ * There is no await between checking the caller and writing the revocation, so if two admins revoke each other, one of
+ * them keeps access.
+ */
+function handleRevoke({
+  services,
+  body,
+  wire,
+  note,
+  isStillAllowed,
+}: RouteContext<RevokeRequest>): Reply<"revokeCertificates"> {
   const { state, host, connections } = services;
   if (!isStillAllowed()) return problem(401, "the client certificate counts no more", { reason: "revoked" });
   const authority = parseAuthority(state.claim.get()?.operatorCA ?? "");
   if (!authority.ok) return problem(409, "this node obeys no CA; claim it first", { reason: "unclaimed" });
-  const wanted = body.certificates.map(({ serial, issuer = authority.value.subject }) => ({
+  const toRevoke = body.certificates.map(({ serial, issuer = authority.value.subject }) => ({
     issuer,
     serial: spellSerial(serial) ?? serial,
   }));
-  const theirs = connections
+  const affectedConnections = connections
     .certified()
     .filter(({ identity }) =>
-      wanted.some(({ issuer, serial }) => issuer === identity.issuer && serial === identity.serial),
+      toRevoke.some(({ issuer, serial }) => issuer === identity.issuer && serial === identity.serial),
     );
-  if (theirs.some(({ number }) => number === wire.connection)) {
+  if (affectedConnections.some(({ number }) => number === wire.connection)) {
     const error = "one of them is the certificate of this call, so nothing was revoked; come with another admin's";
     return problem(409, error, { reason: "own-certificate" });
   }
   const atMs = host.clock.nowMs();
   const added = state.transaction(() =>
-    wanted.filter(({ issuer, serial }) => state.claim.revoke(issuer, serial, atMs)),
+    toRevoke.filter(({ issuer, serial }) => state.claim.revoke(issuer, serial, atMs)),
   );
-  for (const connection of theirs) connection.end();
-  const serials = added.slice(0, MAX_NOTED).map(({ serial }) => serial);
-  const more = added.length > MAX_NOTED ? ` and ${added.length - MAX_NOTED} more` : "";
+  for (const connection of affectedConnections) connection.end();
+  const serials = added.slice(0, MAX_AUDITED_SERIALS).map(({ serial }) => serial);
+  const more = added.length > MAX_AUDITED_SERIALS ? ` and ${added.length - MAX_AUDITED_SERIALS} more` : "";
   note(added.length === 0 ? "revoked already" : `revoked ${serials.join(", ")}${more}`);
   const kept = services.install === undefined;
-  return json(200, { added: added.length, ended: theirs.length, kept } satisfies RevokeAnswer);
+  return json(200, { added: added.length, ended: affectedConnections.length, kept } satisfies RevokeAnswer);
 }

@@ -7,11 +7,14 @@ import type { Route, RouteContext } from "../route.ts";
 interface KnownUnit {
   readonly unit: string;
   readonly isRestartable: boolean;
-  /** Listed although systemd has no such unit here. */
+  /** If true, the unit is listed even when systemd does not know it. */
   readonly isAlwaysThere: boolean;
 }
 
-/** A fixed list: the API is no remote control of systemd. */
+/**
+ * The systemd units that the API exposes. The list is fixed, because the API is not a general remote control for
+ * systemd.
+ */
 export const UNITS: readonly KnownUnit[] = [
   { unit: "k0scontroller.service", isRestartable: true, isAlwaysThere: false },
   { unit: "k0sworker.service", isRestartable: true, isAlwaysThere: false },
@@ -22,7 +25,7 @@ export const UNITS: readonly KnownUnit[] = [
   { unit: "systemd-timesyncd.service", isRestartable: false, isAlwaysThere: false },
 ];
 
-/** With and without `.service`. */
+/** Finds an exposed unit by name, with or without the `.service` suffix. */
 export const findUnit = (name: string): KnownUnit | undefined =>
   UNITS.find(({ unit }) => unit === name || unit === `${name}.service`);
 
@@ -46,7 +49,7 @@ export const SERVICE_ROUTES: readonly Route[] = [
     role: "operator",
     summary: "restart k0s",
     refuses: { 404: "the node has no such unit" },
-    run: restart,
+    run: handleRestartService,
   },
 ];
 
@@ -60,7 +63,7 @@ async function readService(
   return { unit: known.unit, activeState, subState, restarts, isRestartable: known.isRestartable };
 }
 
-async function restart({ services, params }: RouteContext): Promise<Reply<"restartService">> {
+async function handleRestartService({ services, params }: RouteContext): Promise<Reply<"restartService">> {
   const name = params["unit"] ?? "";
   const known = findUnit(name);
   if (known === undefined)

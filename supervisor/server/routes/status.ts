@@ -5,17 +5,20 @@ import { isTrue } from "../paging.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 
-/** The consoles of all terminals share a look: each one asks k0s, mdadm, wg and systemd. */
-const CONSOLE_AGE_MS = 3_000;
+/** All consoles share a status up to this old, because each collection queries k0s, mdadm, wg and systemd. */
+const CONSOLE_STATUS_MAX_AGE_MS = 3_000;
 
-/** Programs of the node itself change it by other ways than the API: they, and who says `no-cache`, get a look of their own. */
+/**
+ * Returns the node's status, cached according to the caller. Local programs always get a fresh one, because they change
+ * the node outside the API. So do callers that send `no-cache`.
+ */
 export function nodeFor({ services: { status }, requester, header }: RouteContext): Promise<NodeAnswer> {
-  if (requester.kind === "console") return status.node(CONSOLE_AGE_MS);
-  const isOwnLook = requester.kind !== "operator" || /\bno-cache\b/i.test(header("cache-control") ?? "");
-  return isOwnLook ? status.node() : status.recent();
+  if (requester.kind === "console") return status.node(CONSOLE_STATUS_MAX_AGE_MS);
+  const needsFreshStatus = requester.kind !== "operator" || /\bno-cache\b/i.test(header("cache-control") ?? "");
+  return needsFreshStatus ? status.node() : status.recent();
 }
 
-const prepared = last<Answer<200, NodeAnswer>>();
+const cachedNodeResponse = last<Answer<200, NodeAnswer>>();
 
 export const STATUS_ROUTES: readonly Route[] = [
   {
@@ -43,7 +46,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     needsNoState: true,
     async run(context) {
       const node = await nodeFor(context);
-      return prepared(node, () => json(200, node));
+      return cachedNodeResponse(node, () => json(200, node));
     },
   },
   {

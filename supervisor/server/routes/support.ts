@@ -17,30 +17,33 @@ export const SUPPORT_ROUTES: readonly Route[] = [
     summary: "a tar.zst of status, records, journals, rendered files and what the node's tools say, without secrets",
     refuses: { 409: "another one is being made" },
     needsNoState: true,
-    run: support,
+    run: handleGetSupport,
   },
 ];
 
-const busy = new WeakSet<ApiServices>();
+const archivesInProgress = new WeakSet<ApiServices>();
 
-async function support({ services, requester }: RouteContext): Promise<Reply<"getSupport">> {
-  if (busy.has(services)) {
+async function handleGetSupport({ services, requester }: RouteContext): Promise<Reply<"getSupport">> {
+  if (archivesInProgress.has(services)) {
     return problem(409, "another support archive is being made; ask again in two minutes", { reason: "busy" });
   }
-  busy.add(services);
+  archivesInProgress.add(services);
   try {
     const { host, state } = services;
-    unlessBroken(() =>
+    ignoreDatabaseErrors(() =>
       state.audit.add({ atMs: host.clock.nowMs(), requester, route: "GET /v1/support", status: 200, outcome: "done" }),
     );
-    return file(await supportArchive(services, await partsOf(services)));
+    return file(await supportArchive(services, await listSupportParts(services)));
   } finally {
-    busy.delete(services);
+    archivesInProgress.delete(services);
   }
 }
 
-/** A state disk that is full or failing is a reason to ask for the archive. */
-function unlessBroken<T>(work: () => T): T | undefined {
+/**
+ * Database errors must not fail the request, because a full or failing state disk is a common reason to request the
+ * archive.
+ */
+function ignoreDatabaseErrors<T>(work: () => T): T | undefined {
   try {
     return work();
   } catch (thrown) {
@@ -49,25 +52,28 @@ function unlessBroken<T>(work: () => T): T | undefined {
   }
 }
 
-const failing = (name: string, why: string): SupportPart => ({ name, read: () => Promise.reject(new Error(why)) });
+const failingPart = (name: string, reason: string): SupportPart => ({
+  name,
+  read: () => Promise.reject(new Error(reason)),
+});
 
-async function partsOf(services: ApiServices): Promise<readonly SupportPart[]> {
+async function listSupportParts(services: ApiServices): Promise<readonly SupportPart[]> {
   const { status, stateProblem, host } = services;
   const disks: SupportPart["read"] = async () => {
     const found = await status.disks();
     if (!found.ok) throw new Error(sentence(found.error));
     return { json: found.value };
   };
-  // What stands in for a database that can't be opened is empty, which is not the same.
+  // The substitute for an unopenable database is empty, so report the error instead of empty records.
   const records = recordParts(services).map((part) =>
-    stateProblem !== undefined && part.name.endsWith(".json") ? failing(part.name, sentence(stateProblem)) : part,
+    stateProblem !== undefined && part.name.endsWith(".json") ? failingPart(part.name, sentence(stateProblem)) : part,
   );
-  const rendered = stateProblem === undefined ? unlessBroken(() => renderedParts(services)) : undefined;
+  const rendered = stateProblem === undefined ? ignoreDatabaseErrors(() => renderedParts(services)) : undefined;
   const unit = await host.files.stat(unitFile("k0scontroller"));
   return [
     { name: "status.json", read: async () => ({ json: await status.node() }) },
     ...records,
-    ...(rendered ?? [failing("files", "the database does not say which there are")]),
+    ...(rendered ?? [failingPart("files", "the database does not say which there are")]),
     ...machineParts(services, unit.ok && unit.value !== null),
     { name: "config-status.json", read: async () => ({ json: await status.config() }) },
     { name: "disks.json", read: disks },

@@ -16,7 +16,7 @@ beforeAll(async () => {
   operatorCA = (await mintAuthority({ commonName: "ops", nowMs: NOW, random: realRandom })).certificate;
 });
 
-/** As timedatectl(1) does it: not while a time service runs. */
+/** Like the real timedatectl(1), this fake refuses to set the time while timesyncd runs. */
 const timedatectl: FakeProgram = ({ argv }, fake) => {
   if (argv[1] !== "set-time") return "no\n";
   if (fake.unitTable.get("systemd-timesyncd.service")?.activeState === "active") {
@@ -26,8 +26,8 @@ const timedatectl: FakeProgram = ({ argv }, fake) => {
   return "";
 };
 
-/** Its image was built a year ago. */
-async function machine(nowMs: number): Promise<FakeApi> {
+/** Creates a machine whose image was built a year before NOW. */
+async function createMachine(nowMs: number): Promise<FakeApi> {
   const api = await fakeApi({
     nowMs,
     programs: { timedatectl, touch: () => "" },
@@ -39,22 +39,22 @@ async function machine(nowMs: number): Promise<FakeApi> {
 
 const isNear = ({ fake }: FakeApi, ms: number): boolean => Math.abs(fake.clock.nowMs() - ms) < 5_000;
 
-describe("a machine without battery and time server", () => {
-  test("took no time from anybody: its clock is set, and the time service goes on", async () => {
-    const api = await machine(0);
+describe("a machine without a clock battery or NTP server", () => {
+  test("accepts a time from an admin and restarts timesyncd", async () => {
+    const api = await createMachine(0);
     const time = iso(NOW);
     expect((await api.call("GET", "/v1/time")).json).toEqual({ now: iso(0), synchronized: false });
     const set = await api.call("POST", "/v1/time", { json: { time }, as: operator("admin") });
     expect([set.status, set.json["synchronized"], isNear(api, NOW)]).toEqual([200, false, true]);
     expect(api.fake.unitTable.get("systemd-timesyncd.service")?.activeState).toBe("active");
-    const said = api.state.events.last().map(({ message }) => message);
-    expect(said).toEqual([expect.stringContaining("the clock said 1970-01-01T00:00Z and was set to 2026-01-01")]);
-    // From then on no clock is believed that says less.
+    const messages = api.state.events.last().map(({ message }) => message);
+    expect(messages).toEqual([expect.stringContaining("the clock said 1970-01-01T00:00Z and was set to 2026-01-01")]);
+    // From now on, the node trusts no earlier time.
     expect(api.state.meta.timeFloorMs()).toBeGreaterThanOrEqual(NOW);
   });
 
-  test("has the time of whoever claims it", async () => {
-    const api = await machine(0);
+  test("takes the time from a successful claim", async () => {
+    const api = await createMachine(0);
     const json = { code: fakeCode(api.fake), operatorCA, document: "role: single\n" };
     const headers = { "corium-time": iso(NOW) };
     const wrong = { ...json, code: "AAAA-AAAA" };
@@ -65,8 +65,8 @@ describe("a machine without battery and time server", () => {
     expect(api.state.claim.get()?.atMs).toBeGreaterThanOrEqual(NOW);
   });
 
-  test("years ahead it called the claimer's CA ended", async () => {
-    const api = await machine(NOW + 60 * YEAR_MS);
+  test("accepts a CA once the claim has corrected a clock that was years ahead", async () => {
+    const api = await createMachine(NOW + 60 * YEAR_MS);
     const json = { code: fakeCode(api.fake), operatorCA };
     const enroll = (headers = {}) => api.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json, headers });
     const refused = await enroll();
@@ -78,7 +78,7 @@ describe("a machine without battery and time server", () => {
   });
 });
 
-describe("the claimer's time is not taken", () => {
+describe("the time sent with a claim is ignored", () => {
   const claim = (api: FakeApi, time: string) =>
     api.call("POST", "/v1/enroll", {
       as: { kind: "unclaimed" },
@@ -86,44 +86,44 @@ describe("the claimer's time is not taken", () => {
       headers: { "corium-time": time },
     });
 
-  test("when a time server keeps the clock, when both agree, and when it makes no sense", async () => {
-    const synced = await machine(NOW);
+  test("when NTP is synchronized, the clocks agree, or the time is invalid", async () => {
+    const synced = await createMachine(NOW);
     synced.fake.put("/run/systemd/timesync/synchronized", "");
     for (const [api, time] of [
       [synced, iso(NOW + YEAR_MS)],
-      [await machine(NOW), iso(NOW + 30_000)],
-      [await machine(NOW), "yesterday"],
-      [await machine(NOW), iso(0)],
+      [await createMachine(NOW), iso(NOW + 30_000)],
+      [await createMachine(NOW), "yesterday"],
+      [await createMachine(NOW), iso(0)],
     ] as const) {
       expect((await claim(api, time)).status).toBe(200);
       expect(isNear(api, NOW)).toBe(true);
     }
   });
 
-  test("when certificates of its cluster may have been made by its clock", async () => {
-    const api = await machine(NOW);
-    const begun = api.state.operations.begin({
+  test("when cluster certificates may have been issued with the node's clock", async () => {
+    const api = await createMachine(NOW);
+    const started = api.state.operations.begin({
       kind: "bootstrap",
       requester: { kind: "local" },
       version: "1",
       atMs: NOW,
     });
-    if (!begun.ok) throw new Error("no operation");
+    if (!started.ok) throw new Error("no operation");
     const step = { id: "clock", title: "make sure of the time" };
-    api.state.operations.step(begun.value.id, { ...step, state: "done" }, NOW);
+    api.state.operations.step(started.value.id, { ...step, state: "done" }, NOW);
     expect((await claim(api, iso(NOW + YEAR_MS))).status).toBe(200);
     expect(isNear(api, NOW)).toBe(true);
   });
 });
 
-describe("what is refused, with both times", () => {
+describe("refusals to set the time", () => {
   const post = async (api: FakeApi, time: string, as = operator("admin")) => {
     const { status, json } = await api.call("POST", "/v1/time", { json: { time }, as });
     return [status, json["reason"], json["error"]];
   };
 
-  test("a clock that a time server keeps; a time before the image; one before a confirmed time, but for the console", async () => {
-    const api = await machine(NOW + YEAR_MS);
+  test("refuses a synchronized clock, a time before the image was built, and (except at the console) a time before a confirmed one", async () => {
+    const api = await createMachine(NOW + YEAR_MS);
     api.state.meta.raiseTimeFloor(NOW + YEAR_MS);
     expect(await post(api, iso(0))).toEqual([409, "too-early", expect.stringMatching(/1970-01-01.*2025-01-01/)]);
     expect(await post(api, iso(NOW))).toEqual([409, "time-floor", expect.stringMatching(/2026-01-01.*2027-01-01/)]);
@@ -134,8 +134,8 @@ describe("what is refused, with both times", () => {
     expect((await post(api, iso(NOW + YEAR_MS), localCaller("console")))[1]).toBe("synchronized");
   });
 
-  test("certificates had ended for good, once a clock years ahead was confirmed: the console takes that back", async () => {
-    const api = await machine(NOW);
+  test("lets the console revoke a confirmed time that was far in the future", async () => {
+    const api = await createMachine(NOW);
     api.fake.put("/run/systemd/timesync/synchronized", "");
     api.state.meta.raiseTimeFloor(NOW + YEAR_MS);
     expect((await post(api, iso(NOW)))[1]).toBe("synchronized");
@@ -144,8 +144,8 @@ describe("what is refused, with both times", () => {
     expect((await api.call("GET", "/v1/time")).json["latest"]).toBeUndefined();
   });
 
-  test("systemd's own words when it can't set it", async () => {
-    const api = await machine(0);
+  test("passes on systemd's error when it cannot set the clock", async () => {
+    const api = await createMachine(0);
     api.fake.programs.set("timedatectl", ({ argv }) =>
       argv[1] === "set-time" ? { exitCode: 1, stderr: "Failed to set time: no\n" } : "no\n",
     );

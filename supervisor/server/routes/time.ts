@@ -20,7 +20,7 @@ export const TIME_ROUTES: readonly Route[] = [
     path: "/v1/time",
     role: "readonly",
     summary: "what the clock says, and whether a time server keeps it",
-    run: async ({ services }) => json(200, await read(services)),
+    run: async ({ services }) => json(200, await readTimeStatus(services)),
   },
   withBody({
     id: "setTime",
@@ -30,11 +30,11 @@ export const TIME_ROUTES: readonly Route[] = [
     summary: "set the clock, where no time server does",
     schema: timeSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: set,
+    run: handleSetTime,
   }),
 ];
 
-async function read({ host, state }: Pick<RouteContext["services"], "host" | "state">): Promise<TimeAnswer> {
+async function readTimeStatus({ host, state }: Pick<RouteContext["services"], "host" | "state">): Promise<TimeAnswer> {
   const synchronized = await isClockSynced(host);
   const nowMs = host.clock.nowMs();
   const floorMs = state.meta.timeFloorMs();
@@ -42,7 +42,7 @@ async function read({ host, state }: Pick<RouteContext["services"], "host" | "st
   return { now: new Date(nowMs).toISOString(), synchronized, ...latest };
 }
 
-async function set({
+async function handleSetTime({
   services,
   body,
   requester,
@@ -51,11 +51,11 @@ async function set({
   const nowMs = host.clock.nowMs();
   const toMs = Date.parse(body.time);
   const floorMs = state.meta.timeFloorMs();
-  const isHere = requester.kind !== "operator";
+  const isLocal = requester.kind !== "operator";
   if (await isClockSynced(host)) {
-    if (isHere && floorMs > nowMs) {
+    if (isLocal && floorMs > nowMs) {
       believe(services, nowMs, nameOf(requester));
-      return json(200, await read(services));
+      return json(200, await readTimeStatus(services));
     }
     return problem(409, `a time server keeps this clock, which says ${minuteOf(nowMs)}; nothing was changed`, {
       reason: "synchronized",
@@ -63,14 +63,16 @@ async function set({
   }
   const checked = await checkTime(services, toMs);
   if (!checked.ok) return problem(409, sentence(checked.error), { reason: checked.error.code });
-  // Certificates that have ended would count again: who stands before the machine may say so, nobody else.
-  if (!isHere && toMs < floorMs) {
+  // Going back would make expired certificates valid again, so only a local caller may do it.
+  if (!isLocal && toMs < floorMs) {
     return problem(
       409,
       `it is later than ${minuteOf(toMs)} for this node, which had ${minuteOf(floorMs)} confirmed; the key s of its console sets an earlier time`,
       { reason: "time-floor" },
     );
   }
-  const taken = await takeTime(services, toMs, nameOf(requester));
-  return taken.ok ? json(200, await read(services)) : problem(503, sentence(taken.error), { reason: taken.error.code });
+  const result = await takeTime(services, toMs, nameOf(requester));
+  return result.ok
+    ? json(200, await readTimeStatus(services))
+    : problem(503, sentence(result.error), { reason: result.error.code });
 }

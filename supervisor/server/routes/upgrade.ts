@@ -1,4 +1,4 @@
-/** Upgrades: a bundle comes, is staged, and is tried (docs/upgrade.md). */
+/** Upgrade routes: receive a bundle, stage it, and start a trial boot (docs/upgrade.md). */
 import { z } from "zod";
 import { LARGEST_BUNDLE_BYTES, MOST_PIECES_BYTES, piecesSchema } from "../../../lib/bundle/pieces.ts";
 import type { OfferAnswer, StageBody } from "../../../api/upgrade.ts";
@@ -53,14 +53,14 @@ const DRY_RUN: QueryParameter = {
   description: "true: check, and answer with the plan; no slot is written or booted",
 };
 
-const refused = (error: Refusal): Problem =>
+const toConflict = (error: Refusal): Problem =>
   problem(409, sentence(error), {
     reason: error.code,
     ...(error.operation !== undefined && { operation: error.operation }),
   });
 
-const withService =
-  <B, R>(run: (upgrades: UpgradeService, context: RouteContext<B>, asking: Asking) => Promise<R>) =>
+const withUpgradeService =
+  <B, R>(run: (upgrades: UpgradeService, context: RouteContext<B>, requestOptions: Asking) => Promise<R>) =>
   (context: RouteContext<B>): Problem | Promise<R> => {
     const { services, isDryRun, requester } = context;
     return services.upgrades === undefined
@@ -68,14 +68,14 @@ const withService =
       : run(services.upgrades, context, { requester, isDryRun });
   };
 
-function answer({ note }: RouteContext, started: Started): Reply<"stageUpgrade"> {
-  if (!started.ok) return refused(started.error);
-  const { ended, ...begun } = started.value;
-  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
+function respondToStart({ note }: RouteContext, started: Started): Reply<"stageUpgrade"> {
+  if (!started.ok) return toConflict(started.error);
+  const { ended, ...details } = started.value;
+  // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
   ended.catch((thrown: unknown) => void process.stderr.write(`upgrade: ${String(thrown)}\n`));
-  const to = begun.plan === undefined ? "" : ` for release ${begun.plan.to.version}`;
-  if (begun.operation !== undefined) note(`operation ${begun.operation}${to}`);
-  return begun.operation === undefined ? json(200, begun) : json(202, begun);
+  const to = details.plan === undefined ? "" : ` for release ${details.plan.to.version}`;
+  if (details.operation !== undefined) note(`operation ${details.operation}${to}`);
+  return details.operation === undefined ? json(200, details) : json(202, details);
 }
 
 const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
@@ -88,8 +88,8 @@ const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
     query: [DRY_RUN],
     schema: trialSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: withService(async (upgrades, context, asking) =>
-      answer(context, await upgrades[verb]({ ...context.body, ...asking })),
+    run: withUpgradeService(async (upgrades, context, requestOptions) =>
+      respondToStart(context, await upgrades[verb]({ ...context.body, ...requestOptions })),
     ),
   });
 
@@ -100,9 +100,9 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     path: "/v1/upgrade",
     role: "readonly",
     summary: "the running, target, previous and failed releases, and the snapshots",
-    run: withService(async (upgrades) => {
+    run: withUpgradeService(async (upgrades) => {
       const status = await upgrades.status();
-      return status.ok ? json(200, status.value) : refused(status.error);
+      return status.ok ? json(200, status.value) : toConflict(status.error);
     }),
   },
   withBody({
@@ -113,9 +113,9 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     summary: "name a bundle by its pieces; answers which of its bytes the node lacks",
     schema: z.strictObject({ pieces: piecesSchema }),
     limitBytes: MOST_PIECES_BYTES,
-    run: withService(async (upgrades, { body }) => {
+    run: withUpgradeService(async (upgrades, { body }) => {
       const missing = await upgrades.offer(body.pieces);
-      return missing.ok ? json(200, { missing: missing.value } satisfies OfferAnswer) : refused(missing.error);
+      return missing.ok ? json(200, { missing: missing.value } satisfies OfferAnswer) : toConflict(missing.error);
     }),
   }),
   {
@@ -130,7 +130,7 @@ export const UPGRADE_ROUTES: readonly Route[] = [
       ...Object.entries(CONSENTS).map(([name, description]) => ({ name, type: "boolean" as const, description })),
     ],
     bytes: `a bundle of at most ${LARGEST_BUNDLE_BYTES} bytes, or a part of at most ${LARGEST_PART_BYTES}`,
-    run: withService(upload),
+    run: withUpgradeService(handleUploadUpgrade),
   },
   withBody({
     id: "stageUpgrade",
@@ -141,34 +141,34 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     query: [DRY_RUN],
     schema: stageSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: withService(async (upgrades, context, asking) =>
+    run: withUpgradeService(async (upgrades, context, requestOptions) =>
       context.body.url !== undefined && !includesRole(context.role, "admin")
         ? problem(403, `a url needs the role admin, and the certificate has ${context.role}`, { reason: "role" })
-        : answer(context, await upgrades.stage({ ...context.body, ...asking })),
+        : respondToStart(context, await upgrades.stage({ ...context.body, ...requestOptions })),
     ),
   }),
   trialRoute("apply", "restart into the staged release; it stays if it passes both gates"),
   trialRoute("rollback", "restart into the previous release; it stays if it passes both gates"),
 ];
 
-async function upload(
+async function handleUploadUpgrade(
   upgrades: UpgradeService,
   context: RouteContext,
-  asking: Asking,
+  requestOptions: Asking,
 ): Promise<Reply<"uploadUpgrade">> {
   const { query, wire } = context;
-  const given = query.get("offset");
-  if (given !== null && !/^\d{1,15}$/.test(given)) {
+  const offsetParam = query.get("offset");
+  if (offsetParam !== null && !/^\d{1,15}$/.test(offsetParam)) {
     return problem(400, "offset is a number of bytes, 0 or more", { reason: "invalid-query" });
   }
-  const isWhole = given === null;
+  const isWhole = offsetParam === null;
   const limitBytes = isWhole ? LARGEST_BUNDLE_BYTES : LARGEST_PART_BYTES;
-  const reached = await readInBatches(wire, { offset: Number(given), limitBytes }, async (offset, bytes) => {
-    const taken = await upgrades.receive(offset, bytes, isWhole);
-    return taken.ok ? undefined : refused(taken.error);
+  const reached = await readInBatches(wire, { offset: Number(offsetParam), limitBytes }, async (offset, bytes) => {
+    const received = await upgrades.receive(offset, bytes, isWhole);
+    return received.ok ? undefined : toConflict(received.error);
   });
   if (!reached.ok) return reached.error;
   if (!isWhole) return json(200, { reached: reached.value });
   const consents: StageBody = Object.fromEntries(Object.keys(CONSENTS).map((name) => [name, isTrue(query.get(name))]));
-  return answer(context, await upgrades.stage({ ...consents, ...asking }));
+  return respondToStart(context, await upgrades.stage({ ...consents, ...requestOptions }));
 }

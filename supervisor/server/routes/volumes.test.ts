@@ -10,7 +10,7 @@ const uuid = "11111111-2222-4333-8444-555555555555";
 const unit = "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service";
 const text = "role: single\nluks: [{name: vault, device: {serial: A}, mountPoint: /var/lib/k0s}]\n";
 
-async function node(): Promise<{ api: FakeApi; luks: FakeLuks }> {
+async function createNode(): Promise<{ api: FakeApi; luks: FakeLuks }> {
   const header = { uuid, label: "corium-vault", slots: [{ kind: "tpm2" as const, opens: "a:7" }] };
   const luks = fakeLuks({ "/dev/vdb": { serial: "A", header } });
   const state = memoryState();
@@ -31,18 +31,18 @@ async function node(): Promise<{ api: FakeApi; luks: FakeLuks }> {
 }
 
 describe("POST /v1/luks/NAME/recovery", () => {
-  test("gives the key once, to an admin, and keeps it neither in the audit nor in an event", async () => {
-    const { api } = await node();
-    const answer = await api.call("POST", "/v1/luks/vault/recovery", { json: {} });
-    expect([answer.status, answer.json]).toEqual([200, { volume: "vault", recoveryKey: "recovery-1" }]);
-    expect(answer.headers.get("cache-control")).toBe("no-store");
-    const told = JSON.stringify([api.state.audit.last(), api.state.events.last()]);
-    expect(told).toContain("/v1/luks/vault/recovery");
-    expect(told).not.toContain("recovery-1");
+  test("returns the key once to an admin, and records it in neither the audit log nor an event", async () => {
+    const { api } = await createNode();
+    const response = await api.call("POST", "/v1/luks/vault/recovery", { json: {} });
+    expect([response.status, response.json]).toEqual([200, { volume: "vault", recoveryKey: "recovery-1" }]);
+    expect(response.headers.get("cache-control")).toBe("no-store");
+    const recorded = JSON.stringify([api.state.audit.last(), api.state.events.last()]);
+    expect(recorded).toContain("/v1/luks/vault/recovery");
+    expect(recorded).not.toContain("recovery-1");
   });
 
-  test("again only as a replacement", async () => {
-    const { api } = await node();
+  test("creates a second key only as a replacement", async () => {
+    const { api } = await createNode();
     await api.call("POST", "/v1/luks/vault/recovery", { json: {} });
     const again = await api.call("POST", "/v1/luks/vault/recovery", { json: {} });
     expect([again.status, again.json["reason"]]).toEqual([409, "has-recovery-key"]);
@@ -50,8 +50,8 @@ describe("POST /v1/luks/NAME/recovery", () => {
     expect(replaced.json["recoveryKey"]).toBe("recovery-2");
   });
 
-  test("not for an operator, not of a volume that is not there", async () => {
-    const { api } = await node();
+  test("refuses the operator role and an unknown volume", async () => {
+    const { api } = await createNode();
 
     expect((await api.call("POST", "/v1/luks/vault/recovery", { json: {}, as: operator("operator") })).status).toBe(
       403,
@@ -65,23 +65,23 @@ describe("POST /v1/luks/NAME/recovery", () => {
 describe("POST /v1/luks/NAME/unlock", () => {
   const unlock = (api: FakeApi, key: string) => api.call("POST", "/v1/luks/vault/unlock", { json: { key } });
 
-  test("opens it, and starts the mount and k0s, which systemd had given up on", async () => {
-    const { api, luks } = await node();
+  test("opens the volume, then starts the mount and k0s that systemd had given up on", async () => {
+    const { api, luks } = await createNode();
     const { json } = await api.call("POST", "/v1/luks/vault/recovery", { json: {} });
     luks.tpm = "a:new";
-    const answer = await unlock(api, ` ${String(json["recoveryKey"])}\n`);
-    expect([answer.status, answer.json]).toEqual([200, { volume: "vault", boundAnew: true, problems: [] }]);
+    const response = await unlock(api, ` ${String(json["recoveryKey"])}\n`);
+    expect([response.status, response.json]).toEqual([200, { volume: "vault", boundAnew: true, problems: [] }]);
     expect(api.fake.unitTable.get("var-lib-k0s.mount")?.activeState).toBe("active");
     expect(api.fake.unitTable.get("k0scontroller.service")?.activeState).toBe("active");
     expect(api.state.events.last().map(({ kind }) => kind)).toContain("volume-unlocked");
   });
 
-  test("a wrong key is refused and starts nothing", async () => {
-    const { api, luks } = await node();
+  test("refuses a wrong key and starts nothing", async () => {
+    const { api, luks } = await createNode();
     luks.tpm = "a:new";
-    const answer = await unlock(api, "guess");
-    expect([answer.status, answer.json["reason"]]).toEqual([409, "wrong-key"]);
-    expect(answer.text).not.toContain("guess");
+    const response = await unlock(api, "guess");
+    expect([response.status, response.json["reason"]]).toEqual([409, "wrong-key"]);
+    expect(response.text).not.toContain("guess");
     expect(api.fake.unitTable.get("k0scontroller.service")?.activeState).toBe("inactive");
   });
 });

@@ -26,7 +26,7 @@ export const VOLUME_ROUTES: readonly Route[] = [
     refuses: { 404: "the node has no such volume" },
     schema: recoverySchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: recovery,
+    run: handleCreateRecoveryKey,
   }),
   withBody({
     id: "unlockVolume",
@@ -37,43 +37,47 @@ export const VOLUME_ROUTES: readonly Route[] = [
     refuses: { 404: "the node has no such volume" },
     schema: unlockSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: unlock,
+    run: handleUnlockVolume,
   }),
 ];
 
-function find({ services, params }: RouteContext): KnownVolume | Problem {
+function findVolume({ services, params }: RouteContext): KnownVolume | Problem {
   const name = params["name"] ?? "";
   const volumes = services.volumes.known();
   const known = volumes.find((volume) => volume.name === name);
   if (known !== undefined) return known;
-  const there = volumes.length === 0 ? "it has none" : `it has ${volumes.map((volume) => volume.name).join(", ")}`;
-  return problem(404, `this node has no encrypted volume '${name}'; ${there}`, { reason: "unknown-volume" });
+  const existing = volumes.length === 0 ? "it has none" : `it has ${volumes.map((volume) => volume.name).join(", ")}`;
+  return problem(404, `this node has no encrypted volume '${name}'; ${existing}`, { reason: "unknown-volume" });
 }
 
-/** Something about the machine has to change first, or the request has to. */
-const CONFLICTS = ["missing", "locked", "has-recovery-key", "already-open", "wrong-key"];
+/** These errors mean that the machine or the request must change before a retry can succeed. */
+const CONFLICT_CODES = ["missing", "locked", "has-recovery-key", "already-open", "wrong-key"];
 
-const refused = (error: AppError): Problem =>
-  problem(CONFLICTS.includes(error.code) ? 409 : 503, sentence(error), { reason: error.code });
+const toProblemResponse = (error: AppError): Problem =>
+  problem(CONFLICT_CODES.includes(error.code) ? 409 : 503, sentence(error), { reason: error.code });
 
-async function recovery(context: RouteContext<z.output<typeof recoverySchema>>): Promise<Reply<"createRecoveryKey">> {
-  const volume = find(context);
+async function handleCreateRecoveryKey(
+  context: RouteContext<z.output<typeof recoverySchema>>,
+): Promise<Reply<"createRecoveryKey">> {
+  const volume = findVolume(context);
   if (volume instanceof Problem) return volume;
   const { services, body } = context;
   const minted = await oneAtATime(services, () => services.volumes.recovery(volume, body.replace === true));
-  if (!minted.ok) return refused(minted.error);
-  const answer: RecoveryAnswer = { volume: volume.name, recoveryKey: minted.value.reveal() };
-  return json(200, answer);
+  if (!minted.ok) return toProblemResponse(minted.error);
+  const response: RecoveryAnswer = { volume: volume.name, recoveryKey: minted.value.reveal() };
+  return json(200, response);
 }
 
-async function unlock(context: RouteContext<z.output<typeof unlockSchema>>): Promise<Reply<"unlockVolume">> {
-  const volume = find(context);
+async function handleUnlockVolume(
+  context: RouteContext<z.output<typeof unlockSchema>>,
+): Promise<Reply<"unlockVolume">> {
+  const volume = findVolume(context);
   if (volume instanceof Problem) return volume;
   const { services, body } = context;
   const key = new Secret(`luks[${volume.name}].key`, body.key.trim());
   const opened = await oneAtATime(services, () => services.volumes.unlock(volume, key));
-  if (!opened.ok) return refused(opened.error);
+  if (!opened.ok) return toProblemResponse(opened.error);
   const { isBoundAnew, problems } = opened.value;
-  const answer: UnlockAnswer = { volume: volume.name, boundAnew: isBoundAnew, problems: problems.map(sentence) };
-  return json(200, answer);
+  const response: UnlockAnswer = { volume: volume.name, boundAnew: isBoundAnew, problems: problems.map(sentence) };
+  return json(200, response);
 }
