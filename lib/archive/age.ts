@@ -1,7 +1,8 @@
 /**
- * The age format (c2sp.org/age). Keys and the header are the library's work. Its cipher is JavaScript, so the payload goes
- * through the runtime's instead (docs/adr/0602-backups.md). One stanza of our own, which other programs pass over, says how long
- * the payload is: that tells a file that was cut from one that was changed.
+ * Encrypts and decrypts streams in the age format (c2sp.org/age). The age library handles the keys and the header. Its
+ * cipher is pure JavaScript, so the payload uses the runtime's native cipher instead (docs/adr/0602-backups.md). A
+ * custom header stanza, which other programs ignore, records the payload length so that a truncated file can be told
+ * from a modified one.
  */
 import { hkdfSync } from "node:crypto";
 
@@ -13,7 +14,10 @@ import { Secret } from "../core/secret.ts";
 import { chacha, type Direction, TAG_BYTES } from "./chacha.ts";
 import { ByteReader } from "./stream.ts";
 
-/** What opens a file: the text of an operator's key file, or the key of that one file, which only its maker has. */
+/**
+ * A key that decrypts an age file: either the text of an operator's key file, or the per-file key, which only the
+ * encrypting process has.
+ */
 export type Opener = Secret | { readonly fileKey: Uint8Array };
 
 const INTRO = "age-encryption.org/v1\n";
@@ -21,25 +25,31 @@ const LENGTH_STANZA = "corium/length";
 const MAX_HEADER_BYTES = 64 * 1024;
 const NONCE_BYTES = 16;
 const CHUNK_BYTES = 64 * 1024;
-/** WebCrypto works on other threads, and waiting for each chunk by itself would cost more than the cipher. */
+/**
+ * WebCrypto runs on other threads. Chunks are batched because awaiting each one separately would cost more than the
+ * cipher itself.
+ */
 const CHUNKS_PER_BATCH = 8;
 
-/** A key file as `age-keygen` writes it. */
+/** Generates a private key and returns it as a key file in the format of `age-keygen`. */
 export async function makeIdentity(): Promise<Secret> {
   const identity = await generateX25519Identity();
   return new Secret("backup key", `# public key: ${await identityToRecipient(identity)}\n${identity}\n`);
 }
 
-/** A key that comes back from a password manager or an editor may be indented, or follow a byte order mark. */
-const identitiesIn = (keyFile: Secret): readonly string[] =>
+/**
+ * Extracts the private keys from a key file. A key pasted from a password manager or an editor may be indented or
+ * follow a byte order mark.
+ */
+const parseIdentities = (keyFile: Secret): readonly string[] =>
   keyFile
     .reveal()
     .split("\n")
     .flatMap((line) => /^AGE-SECRET-KEY-1\w+/.exec(line.trim())?.[0] ?? []);
 
-/** The public keys, `age1…`, of a key file. */
+/** Returns the public keys (`age1…`) of the private keys in a key file. */
 export async function recipientsOf(keyFile: Secret): Promise<Result<readonly string[], AppError>> {
-  const recipients = await Promise.all(identitiesIn(keyFile).map(identityToRecipient)).catch(() => []);
+  const recipients = await Promise.all(parseIdentities(keyFile).map(identityToRecipient)).catch(() => []);
   return recipients.length > 0 ? ok(recipients) : fail("backup-key", `${keyFile.field} holds no age key`);
 }
 
@@ -64,7 +74,7 @@ export async function encrypt(
   } catch {
     return fail("backup-key", "a recipient is no public key of age");
   }
-  // An empty file is its header, the nonce and one tag.
+  // An encrypted empty file consists of the header, the nonce and one authentication tag.
   const head = empty.subarray(0, -TAG_BYTES);
   async function* sealed(): ByteStream {
     const reader = new ByteReader(plain.chunks);
@@ -81,13 +91,14 @@ export async function encrypt(
 }
 
 /**
- * Yields only authenticated data, but the file is known to be complete only when the stream has ended. The stream fails with
- * `backup-foreign`, `backup-cut`, `backup-changed` or `backup-key`, and the message goes on from the file's name.
+ * Yields only authenticated data, but the file is known to be complete only when the stream has ended. The stream fails
+ * with `backup-foreign`, `backup-cut`, `backup-changed` or `backup-key`. The caller must put the file name in front of
+ * the error message.
  */
-export async function* decrypt(file: ByteStream, opener: Opener): ByteStream {
+export async function* decrypt(file: ByteStream, decryptionKey: Opener): ByteStream {
   const reader = new ByteReader(file);
   try {
-    const head = await readHead(reader, opener);
+    const head = await readHead(reader, decryptionKey);
     if (!head.ok) throw new StreamError(head.error);
     const { statedBytes } = head.value;
     for await (const batch of runCipher("decrypt", head.value, reader)) {
@@ -104,10 +115,13 @@ interface PayloadKey {
   readonly nonce: Uint8Array;
 }
 
-/** Leaves the reader at the payload. `statedBytes` is the length of the whole file according to its header. */
+/**
+ * Reads the age header and leaves the reader at the start of the payload. `statedBytes` is the total file length
+ * according to the header.
+ */
 async function readHead(
   reader: ByteReader,
-  opener: Opener,
+  decryptionKey: Opener,
 ): Promise<Result<PayloadKey & { readonly statedBytes: number | undefined }, AppError>> {
   const bytes = await reader.read(MAX_HEADER_BYTES);
   const start = Buffer.from(bytes).toString("latin1");
@@ -115,8 +129,9 @@ async function readHead(
     return fail("backup-foreign", "is no backup: it does not begin as an age file does");
   }
   const header = /^[^]*?\n--- [^\n]*\n/.exec(start)?.[0];
-  if (header === undefined) return /^[\n -~]*$/.test(start) ? cut("in its header") : changed("in its header");
-  const fileKey = await unwrap(bytes.subarray(0, header.length), opener);
+  if (header === undefined)
+    return /^[\n -~]*$/.test(start) ? truncatedFailure("in its header") : modifiedFailure("in its header");
+  const fileKey = await unwrapFileKey(bytes.subarray(0, header.length), decryptionKey);
   if (!fileKey.ok) return fileKey;
   reader.unread(bytes.subarray(header.length));
   const nonce = await reader.read(NONCE_BYTES);
@@ -125,48 +140,54 @@ async function readHead(
   return ok({ fileKey: fileKey.value, nonce, statedBytes });
 }
 
-/** In a file that was truncated or extended, the chunk at that place fails to authenticate too. */
+/**
+ * Determines whether a chunk failed authentication because the file was truncated, extended or modified. All three look
+ * the same to the cipher.
+ */
 async function explainBadChunk(reader: ByteReader, offset: number, statedBytes: number | undefined) {
   const where = `in the 64 KiB from byte ${offset}`;
-  // A backup that somebody encrypted again with another program does not state its length.
-  if (statedBytes === undefined) return changed(`or cut ${where}`);
+  // A backup that was re-encrypted with another program has no length stanza.
+  if (statedBytes === undefined) return modifiedFailure(`or cut ${where}`);
   if (reader.position > statedBytes || (reader.position === statedBytes && !(await reader.isAtEnd()))) {
-    return changed(`behind its end, at byte ${statedBytes}`);
+    return modifiedFailure(`behind its end, at byte ${statedBytes}`);
   }
   const isShort = reader.position < statedBytes && (await reader.isAtEnd());
-  return isShort ? cut(`after ${reader.position} of its ${statedBytes} bytes`) : changed(where);
+  return isShort ? truncatedFailure(`after ${reader.position} of its ${statedBytes} bytes`) : modifiedFailure(where);
 }
 
-const ANOTHER_COPY = { hint: "take another copy of it, or an earlier backup" };
-const cut = (where: string) => fail("backup-cut", `was cut ${where}`, ANOTHER_COPY);
-const changed = (where: string) => fail("backup-changed", `was changed ${where}`, ANOTHER_COPY);
+const USE_ANOTHER_COPY_HINT = { hint: "take another copy of it, or an earlier backup" };
+const truncatedFailure = (where: string) => fail("backup-cut", `was cut ${where}`, USE_ANOTHER_COPY_HINT);
+const modifiedFailure = (where: string) => fail("backup-changed", `was changed ${where}`, USE_ANOTHER_COPY_HINT);
 
-async function unwrap(header: Uint8Array, opener: Opener): Promise<Result<Uint8Array, AppError>> {
+async function unwrapFileKey(header: Uint8Array, decryptionKey: Opener): Promise<Result<Uint8Array, AppError>> {
   const decrypter = new Decrypter();
-  let isForOthers = false;
-  if (opener instanceof Secret) {
-    const usable = await recipientsOf(opener);
+  let isWrongKey = false;
+  if (decryptionKey instanceof Secret) {
+    const usable = await recipientsOf(decryptionKey);
     if (!usable.ok) return fail("backup-key", "can't be opened", { cause: usable.error });
-    for (const identity of identitiesIn(opener)) decrypter.addIdentity(identity);
+    for (const identity of parseIdentities(decryptionKey)) decrypter.addIdentity(identity);
   }
-  // The last one is asked only when no key before it fitted.
+  // The library tries this last identity only if none of the earlier keys matched.
   decrypter.addIdentity({
     unwrapFileKey() {
-      isForOthers = opener instanceof Secret;
-      return opener instanceof Secret ? null : opener.fileKey;
+      isWrongKey = decryptionKey instanceof Secret;
+      return decryptionKey instanceof Secret ? null : decryptionKey.fileKey;
     },
   });
   try {
     return ok(await decrypter.decryptHeader(header));
   } catch {
-    if (!isForOthers) return changed("in its header");
+    if (!isWrongKey) return modifiedFailure("in its header");
     return fail("backup-key", "was not encrypted to this key", {
       hint: "give the key of one of the operators that it was made for; if this is one, the file's header was changed",
     });
   }
 }
 
-/** Yields the output in batches. A number is the reader's position at a chunk that is not authentic, and ends the stream. */
+/**
+ * Yields the cipher's output in batches. If a chunk fails authentication, yields its byte offset as a number and ends
+ * the stream.
+ */
 async function* runCipher(
   direction: Direction,
   { fileKey, nonce }: PayloadKey,

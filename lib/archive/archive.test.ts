@@ -23,13 +23,13 @@ import { type Member, packTar, unpackTar } from "./tar.ts";
 
 const [ann, bob, eve] = [await operatorKey(), await operatorKey(), await operatorKey()];
 
-function must<T>(result: Result<T, AppError>): T {
+function unwrap<T>(result: Result<T, AppError>): T {
   if (!result.ok) throw new Error(result.error.message);
   return result.value;
 }
 
 async function encrypted(plain: Uint8Array): Promise<Uint8Array> {
-  const file = must(await encrypt({ sizeBytes: plain.length, chunks: streamOf(plain) }, [ann.recipient]));
+  const file = unwrap(await encrypt({ sizeBytes: plain.length, chunks: streamOf(plain) }, [ann.recipient]));
   const bytes = await collect(file.chunks);
   expect(bytes.length).toBe(file.sizeBytes);
   return bytes;
@@ -38,29 +38,29 @@ async function encrypted(plain: Uint8Array): Promise<Uint8Array> {
 const decrypted = (bytes: Uint8Array): Promise<Uint8Array> => collect(decrypt(streamOf(bytes), ann.key));
 
 const K0S_FILES = { "kine-state-backup.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" };
-const LONG = `/etc/systemd/system/${"unit".repeat(20)}.d/50-corium.conf`;
+const LONG_PATH = `/etc/systemd/system/${"unit".repeat(20)}.d/50-corium.conf`;
 const content = {
   ...SAMPLE_CONTENT,
   k0s: Buffer.from(k0sArchive({ ...K0S_FILES, "kine-state-backup.db": seededBytes(700_000) })),
-  files: [...SAMPLE_CONTENT.files, { path: LONG, mode: 0o644, content: Buffer.from("") }],
+  files: [...SAMPLE_CONTENT.files, { path: LONG_PATH, mode: 0o644, content: Buffer.from("") }],
 };
-const sealed = must(await sealSample(SAMPLE_FACTS, content, [ann.recipient, bob.recipient]));
+const sealed = unwrap(await sealSample(SAMPLE_FACTS, content, [ann.recipient, bob.recipient]));
 
-async function verdict(bytes: Uint8Array, opener: Opener = ann.key, reader?: Reader): Promise<string> {
+async function describeOpenResult(bytes: Uint8Array, opener: Opener = ann.key, reader?: Reader): Promise<string> {
   const opened = await openSample({ name: "b.age", bytes }, opener, reader);
   return opened.ok ? "good" : `${opened.error.code}: ${opened.error.message}`;
 }
 
-/** The sealed one, unpacked, edited and encrypted again. */
-async function edited(edit: (members: readonly Member[]) => readonly Member[]): Promise<Uint8Array> {
+/** Unpacks the sample backup, edits its members and encrypts it again. */
+async function repackWithEdit(edit: (members: readonly Member[]) => readonly Member[]): Promise<Uint8Array> {
   const members = unpackTar(await decrypted(sealed.bytes)) ?? [];
   return encrypted(packTar(edit(members), 0));
 }
 
-describe("a sealed backup", () => {
-  test("opens whole for each recipient and for its maker, and shows nothing to others", async () => {
+describe("an encrypted backup", () => {
+  test("can be decrypted by each recipient and by its creator, and leaks no plaintext", async () => {
     for (const opener of [ann.key, bob.key, sealed.opener]) {
-      const opened = must(await openSample({ name: "b.age", bytes: sealed.bytes }, opener));
+      const opened = unwrap(await openSample({ name: "b.age", bytes: sealed.bytes }, opener));
       expect(opened).toEqual({ ...content, manifest: sealed.manifest });
     }
     expect(sealed.manifest).toMatchObject({ ...SAMPLE_FACTS, format: 1 });
@@ -69,10 +69,10 @@ describe("a sealed backup", () => {
 
   test.each([511, 65_552, 100_003])("opens when it arrives in chunks of %d bytes", async (size) => {
     const opened = await openBackup({ name: "b.age", chunks: rechunk(streamOf(sealed.bytes), size) }, ann.key);
-    expect(must(opened).k0s).toMatchObject({ sizeBytes: content.k0s.length, unpackedBytes: 700_013 });
+    expect(unwrap(opened).k0s).toMatchObject({ sizeBytes: content.k0s.length, unpackedBytes: 700_013 });
   });
 
-  test("is not made when it would be too large to restore", async () => {
+  test("is not created if it would be too large to restore", async () => {
     const payload = { ...payloadOf(content.k0s), sizeBytes: MAX_BACKUP_BYTES };
     const large = await sealBackup(SAMPLE_FACTS, { ...content, k0s: payload, database: payloadOf(content.database) }, [
       ann.recipient,
@@ -82,14 +82,14 @@ describe("a sealed backup", () => {
     });
   });
 
-  test("is not made for nobody, or for a key that is none", async () => {
+  test("is not created without recipients or with an invalid recipient", async () => {
     for (const recipients of [[], ["age1nonsense"]]) {
       expect(await sealSample(SAMPLE_FACTS, content, recipients)).toMatchObject({ error: { code: "backup-key" } });
     }
   });
 
   test.each([0, 1, 65_535, 65_536, 65_537, 131_072, 524_288, 524_289])(
-    "our cipher and the library's agree on %d bytes",
+    "round-trips between the native cipher and the age library with %d bytes",
     async (size) => {
       const plain = new Uint8Array(size).fill(7);
       const [encrypter, decrypter] = [new Encrypter(), new Decrypter()];
@@ -100,29 +100,29 @@ describe("a sealed backup", () => {
     },
   );
 
-  test.skipIf(Bun.which("age") === null)("is opened by the programs age and tar, and its secrets stay private", () => {
-    const folder = mkdtempSync(`${tmpdir()}/corium-backup-`);
+  test.skipIf(Bun.which("age") === null)("can be unpacked with age and tar, and secret files keep mode 0600", () => {
+    const directory = mkdtempSync(`${tmpdir()}/corium-backup-`);
     try {
-      writeFileSync(`${folder}/key`, bob.key.reveal());
-      const plain = Bun.spawnSync(["age", "-d", "-i", `${folder}/key`], { stdin: sealed.bytes });
-      const unpacked = Bun.spawnSync(["tar", "x", "-C", folder], { stdin: plain.stdout });
+      writeFileSync(`${directory}/key`, bob.key.reveal());
+      const plain = Bun.spawnSync(["age", "-d", "-i", `${directory}/key`], { stdin: sealed.bytes });
+      const unpacked = Bun.spawnSync(["tar", "x", "-C", directory], { stdin: plain.stdout });
       expect([plain.exitCode, unpacked.exitCode, unpacked.stderr.toString()]).toEqual([0, 0, ""]);
-      expect(readFileSync(`${folder}/k0s.tar.gz`)).toEqual(content.k0s);
-      expect(statSync(`${folder}/files/etc/corium/secrets/registry`).mode & 0o777).toBe(0o600);
-      expect(statSync(`${folder}/files${LONG}`).size).toBe(0);
+      expect(readFileSync(`${directory}/k0s.tar.gz`)).toEqual(content.k0s);
+      expect(statSync(`${directory}/files/etc/corium/secrets/registry`).mode & 0o777).toBe(0o600);
+      expect(statSync(`${directory}/files${LONG_PATH}`).size).toBe(0);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });
 
-// Written by the code of release 0.1.0, which sealed in memory. Never write it again.
-describe("a backup of release 0.1.0", () => {
+// Release 0.1.0, which encrypted backups in memory, wrote this fixture. Never regenerate it.
+describe("a backup created by release 0.1.0", () => {
   const bytes = readFileSync(`${import.meta.dir}/testdata/release-0.1.0.tar.age`);
   const key = new Secret("key", readFileSync(`${import.meta.dir}/testdata/release-0.1.0.key`, "utf8"));
 
-  test("opens", async () => {
-    const { manifest, k0s, ...rest } = must(await openSample({ name: "b.age", bytes }, key));
+  test("can still be opened", async () => {
+    const { manifest, k0s, ...rest } = unwrap(await openSample({ name: "b.age", bytes }, key));
     expect(manifest).toMatchObject({ format: 1, hostname: "n1", datastore: "sqlite" });
     expect(rest).toEqual({
       database: Buffer.alloc(70_000, "database"),
@@ -132,15 +132,15 @@ describe("a backup of release 0.1.0", () => {
     expect(unpackTar(Bun.gunzipSync(Buffer.from(k0s)))?.[0]?.content.toBase64()).toBe(btoa("the datastore"));
   });
 
-  test("has the same archive, byte for byte, as one that is sealed from the same content today", async () => {
-    const opened = must(await openSample({ name: "b.age", bytes }, key));
+  test("contains the same tar archive, byte for byte, as a new backup of the same content", async () => {
+    const opened = unwrap(await openSample({ name: "b.age", bytes }, key));
     const { format: _format, digests: _digests, ...facts } = opened.manifest;
-    const again = must(await sealSample(facts, opened, [ann.recipient]));
+    const again = unwrap(await sealSample(facts, opened, [ann.recipient]));
     expect(await decrypted(again.bytes)).toEqual(await collect(decrypt(streamOf(bytes), key)));
   });
 });
 
-describe("refused by name", () => {
+describe("opening a bad backup reports the specific cause", () => {
   test.each([
     ["is damaged", Buffer.from("text")],
     ["holds no pki/ca.key", k0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA" })],
@@ -149,63 +149,77 @@ describe("refused by name", () => {
       "holds etcd, and its manifest says sqlite",
       k0sArchive({ "etcd-snapshot.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" }),
     ],
-  ])("an intact file whose k0s archive would not restore: %s", async (why, k0s) => {
-    const odd = must(await sealSample(SAMPLE_FACTS, { ...content, k0s }, [ann.recipient]));
-    expect(await verdict(odd.bytes)).toMatch(new RegExp(`^backup-changed: b.age can't be restored: .*${why}`));
+  ])("refuses an intact file whose k0s archive cannot be restored: %s", async (reason, k0s) => {
+    const invalidBackup = unwrap(await sealSample(SAMPLE_FACTS, { ...content, k0s }, [ann.recipient]));
+    expect(await describeOpenResult(invalidBackup.bytes)).toMatch(
+      new RegExp(`^backup-changed: b.age can't be restored: .*${reason}`),
+    );
   });
 
   const { bytes } = sealed;
   const headerBytes = Buffer.from(bytes).indexOf("\n--- ") + 49;
 
-  test("cut, wherever", async () => {
+  test("reports truncation at any offset", async () => {
     const chunkEnd = headerBytes + 16 + 65_552;
     for (const size of [0, 10, 100, headerBytes - 1, headerBytes, headerBytes + 16, chunkEnd, bytes.length - 1]) {
-      expect(await verdict(bytes.subarray(0, size))).toStartWith("backup-cut: b.age was cut ");
+      expect(await describeOpenResult(bytes.subarray(0, size))).toStartWith("backup-cut: b.age was cut ");
     }
   });
 
-  test("changed in one bit, wherever, or lengthened", async () => {
+  test("refuses a file with a flipped bit at any offset or with appended data", async () => {
     const stanzasEnd = Buffer.from(bytes).indexOf("-> corium/length");
     for (let at = 0; at < bytes.length; at += at < headerBytes + 20 ? 3 : 29_989) {
       const flipped = bytes.with(at, (bytes[at] ?? 0) ^ 1);
-      // A file key that does not unwrap looks like somebody else's.
-      expect(await verdict(flipped)).toMatch(at < stanzasEnd ? /^backup-(foreign|key|changed)/ : /^backup-changed/);
+      // A corrupted file key cannot be told apart from one that was encrypted to another recipient.
+      expect(await describeOpenResult(flipped)).toMatch(
+        at < stanzasEnd ? /^backup-(foreign|key|changed)/ : /^backup-changed/,
+      );
     }
-    expect(await verdict(Buffer.concat([bytes, Buffer.from("\n")]))).toStartWith("backup-changed");
+    expect(await describeOpenResult(Buffer.concat([bytes, Buffer.from("\n")]))).toStartWith("backup-changed");
   });
 
-  test("changed by somebody who has a key", async () => {
+  test("refuses an archive that a key holder edited and re-encrypted", async () => {
     const other = (member: Member) => (member.name === "corium.db" ? { ...member, content: Buffer.from("x") } : member);
-    expect(await verdict(await edited((all) => all.map(other)))).toContain("corium.db is not what its manifest says");
-    expect(await verdict(await edited((all) => all.slice(0, -1)))).toContain(`files${LONG} is missing`);
-    expect(await verdict(await edited((all) => all.slice(1)))).toStartWith("backup-foreign");
+    expect(await describeOpenResult(await repackWithEdit((all) => all.map(other)))).toContain(
+      "corium.db is not what its manifest says",
+    );
+    expect(await describeOpenResult(await repackWithEdit((all) => all.slice(0, -1)))).toContain(
+      `files${LONG_PATH} is missing`,
+    );
+    expect(await describeOpenResult(await repackWithEdit((all) => all.slice(1)))).toStartWith("backup-foreign");
   });
 
-  test("a path that leads elsewhere", async () => {
+  test("refuses a path that escapes the archive", async () => {
     const files = [{ path: "/etc/../../x", mode: 0o600, content: Buffer.from("") }];
-    const odd = must(await sealSample(SAMPLE_FACTS, { ...content, files }, [ann.recipient]));
-    expect(await verdict(odd.bytes)).toStartWith("backup-changed");
+    const invalidBackup = unwrap(await sealSample(SAMPLE_FACTS, { ...content, files }, [ann.recipient]));
+    expect(await describeOpenResult(invalidBackup.bytes)).toStartWith("backup-changed");
   });
 
-  test("another's key, no key, no backup", async () => {
-    expect(await verdict(bytes, eve.key)).toBe("backup-key: b.age was not encrypted to this key");
-    expect(await verdict(bytes, new Secret("k", "AGE-SECRET-KEY-1XYZ"))).toBe("backup-key: b.age can't be opened");
-    expect(await verdict(Buffer.from("role: single\n"))).toStartWith("backup-foreign: b.age is no backup");
+  test("distinguishes a wrong key, an invalid key and a file that is not a backup", async () => {
+    expect(await describeOpenResult(bytes, eve.key)).toBe("backup-key: b.age was not encrypted to this key");
+    expect(await describeOpenResult(bytes, new Secret("k", "AGE-SECRET-KEY-1XYZ"))).toBe(
+      "backup-key: b.age can't be opened",
+    );
+    expect(await describeOpenResult(Buffer.from("role: single\n"))).toStartWith("backup-foreign: b.age is no backup");
   });
 
-  test("made by a newer release", async () => {
+  test("refuses a backup created by a newer release", async () => {
     const same = { release: "0.1.0-dev", k0sVersion: "v1.36.3+k0s.2", stateSchema: 4 };
-    expect(await verdict(bytes, ann.key, same)).toBe("good");
-    expect(await verdict(bytes, ann.key, { release: "0.2.0", k0sVersion: "v1.37.0+k0s.0" })).toBe("good");
+    expect(await describeOpenResult(bytes, ann.key, same)).toBe("good");
+    expect(await describeOpenResult(bytes, ann.key, { release: "0.2.0", k0sVersion: "v1.37.0+k0s.0" })).toBe("good");
     for (const older of [{ release: "0.0.9" }, { k0sVersion: "v1.36.3+k0s.1" }, { stateSchema: 3 }]) {
-      expect(await verdict(bytes, ann.key, { ...same, ...older })).toStartWith("backup-newer: b.age was made by a");
+      expect(await describeOpenResult(bytes, ann.key, { ...same, ...older })).toStartWith(
+        "backup-newer: b.age was made by a",
+      );
     }
     const manifest = { name: "manifest.json", mode: 0o600, content: Buffer.from('{"format":2,"release":"9.0.0"}') };
-    expect(await verdict(await edited(() => [manifest]))).toContain("a newer release, 9.0.0: it has format 2");
+    expect(await describeOpenResult(await repackWithEdit(() => [manifest]))).toContain(
+      "a newer release, 9.0.0: it has format 2",
+    );
   });
 });
 
-test.each(["\uFEFF", "  "])("a key that was pasted behind %j is still a key", async (before) => {
+test.each(["\uFEFF", "  "])("accepts a key that was pasted after %j", async (before) => {
   const key = await makeIdentity();
   const pasted = new Secret("key", `${before}${/^AGE-.*/m.exec(key.reveal())?.[0]}\r\n`);
   const found = await recipientsOf(pasted);

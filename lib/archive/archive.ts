@@ -1,6 +1,7 @@
 /**
- * A backup as one file: a tar archive, encrypted with age, so that `age -d -i KEY FILE | tar x` opens it without us. Its members
- * are `manifest.json`, `k0s.tar.gz`, `corium.db`, `document.yaml`, and below `files/` the node's own files by their paths.
+ * Creates and opens backup files. A backup is a tar archive encrypted with age, so `age -d -i KEY FILE | tar x` opens
+ * it without Corium. It contains `manifest.json`, `k0s.tar.gz`, `corium.db`, `document.yaml`, and the node's own files
+ * under `files/` with their original paths.
  */
 import { createHash } from "node:crypto";
 import { type AppError, fail } from "../core/app-error.ts";
@@ -41,11 +42,13 @@ const FILES = "files";
 
 export interface Sealed extends SizedStream {
   readonly manifest: Manifest;
-  /** Opens this one backup: a node has no operator's key, and yet has to read back what it wrote. */
+  /**
+   * The key that decrypts only this backup. A node has no operator key but must read back what it wrote to verify it.
+   */
   readonly opener: Opener;
 }
 
-/** The identity of a cluster, from the text of `pki/ca.crt`. */
+/** Returns the cluster's ID, which is the SHA-256 of its CA certificate (`pki/ca.crt`). */
 export const clusterIdOf = (caCertificate: string): string => sha256Of(caCertificate.trim());
 
 export const tooLarge = (sizeBytes: number) =>
@@ -59,11 +62,14 @@ export const payloadOf = (bytes: Uint8Array): Payload => ({
 
 const FILES_TOO_LARGE = `its document and node files have more than ${MAX_FILES_BYTES / 2 ** 20} MiB`;
 
-/** Counts the header too, so that empty files are limited as well. */
-const heldBytes = ({ name, sizeBytes }: { readonly name: string; readonly sizeBytes: number }): number =>
+/**
+ * Returns how much of the in-memory size limit an archive member uses. The tar header counts too, so the number of
+ * empty files is also limited.
+ */
+const inMemoryBytes = ({ name, sizeBytes }: { readonly name: string; readonly sizeBytes: number }): number =>
   name === K0S || name === DATABASE ? 0 : BLOCK + sizeBytes;
 
-/** Nothing is read or encrypted until the returned stream is read. */
+/** Builds the encrypted backup as a lazy stream. No content is read or encrypted until the caller reads the stream. */
 export async function sealBackup(
   facts: BackupFacts,
   content: BackupContent,
@@ -82,46 +88,55 @@ export async function sealBackup(
   const digests = Object.fromEntries(members.map(({ name, sha256 }) => [name, sha256]));
   const manifest = { format: BACKUP_FORMAT, ...facts, digests };
   const all = [member(MANIFEST, payloadOf(Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`))), ...members];
-  if (all.reduce((sum, each) => sum + heldBytes(each), 0) > MAX_FILES_BYTES) {
+  if (all.reduce((sum, each) => sum + inMemoryBytes(each), 0) > MAX_FILES_BYTES) {
     return fail("backup-too-large", `the backup is too large: ${FILES_TOO_LARGE}`);
   }
   const chunks = writeTar(
     all.map((each) => ({ ...each, content: each.read() })),
     Date.parse(facts.at),
   );
-  const sealed = await encrypt({ sizeBytes: tarBytes(all), chunks }, recipients);
-  if (!sealed.ok) return sealed;
-  const { sizeBytes } = sealed.value;
-  return sizeBytes > MAX_BACKUP_BYTES ? tooLarge(sizeBytes) : ok({ ...sealed.value, manifest });
+  const encrypted = await encrypt({ sizeBytes: tarBytes(all), chunks }, recipients);
+  if (!encrypted.ok) return encrypted;
+  const { sizeBytes } = encrypted.value;
+  return sizeBytes > MAX_BACKUP_BYTES ? tooLarge(sizeBytes) : ok({ ...encrypted.value, manifest });
 }
 
 /**
- * Decrypts and validates a backup; `name` is what messages call it. With a `reader`, one that a newer release made is refused.
- * `error.code`: `backup-foreign`, `backup-cut`, `backup-changed`, `backup-key`, `backup-newer`, `backup-too-large`, or that of
- * the stream.
+ * Decrypts and validates a backup. `file.name` is used in error messages. If `restoringRelease` is given, a backup
+ * created by a newer release is refused. `error.code` is `backup-foreign`, `backup-cut`, `backup-changed`,
+ * `backup-key`, `backup-newer`, `backup-too-large`, or the code of the input stream's error.
  */
 export async function openBackup(
   file: { readonly name: string; readonly chunks: ByteStream },
-  opener: Opener,
-  reader?: Reader,
+  decryptionKey: Opener,
+  restoringRelease?: Reader,
 ): Promise<Result<Backup, AppError>> {
-  const opened = await unpackBackup(decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), opener), reader);
+  const opened = await unpackBackup(
+    decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), decryptionKey),
+    restoringRelease,
+  );
   return opened.ok ? opened : err(withFileName(file.name, opened.error));
 }
 
 const TOO_LARGE = { code: "backup-too-large", message: `is too large: a backup has at most ${MAX_BACKUP_BYTES} bytes` };
 
-/** `openBackup` for the maker of a backup, who has validated k0s's archive already: its digest shows that it is the same. */
+/**
+ * Verifies a backup that was just written. Unlike `decryptAndValidateBackup` it does not unpack the k0s archive,
+ * because the node has already validated that archive and a matching digest proves it is unchanged.
+ */
 export async function verifyCopy(
   file: { readonly name: string; readonly chunks: ByteStream },
-  opener: Opener,
+  decryptionKey: Opener,
 ): Promise<Result<void, AppError>> {
-  const plain = decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), opener);
+  const plain = decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), decryptionKey);
   const verified = await verifyMembers(plain, { inspectsK0s: false });
   return verified.ok ? ok(undefined) : err(withFileName(file.name, verified.error));
 }
 
-/** Puts the name before a message of `decrypt` or `unpackBackup`. Any other error has its subject already. */
+/**
+ * Puts the file name in front of an error message from `decryptAgeStream` or `validateDecryptedBackup`. Other errors
+ * already name their subject and are returned unchanged.
+ */
 export const withFileName = (name: string, error: AppError): AppError =>
   error.code.startsWith("backup-") ? { ...error, message: `${name} ${error.message}` } : error;
 
@@ -129,7 +144,7 @@ interface ScannedMember extends ByteRange {
   readonly name: string;
   readonly mode: number;
   readonly sha256: string;
-  /** Absent for k0s's archive and the database. */
+  /** The member's content. It is not kept in memory for the k0s archive and the database. */
   readonly bytes?: Uint8Array;
   readonly summary?: Result<K0sSummary, AppError>;
 }
@@ -153,47 +168,52 @@ async function scanMembers(plain: ByteStream, inspectsK0s: boolean): Promise<rea
   let held = 0;
   for await (const entry of readTar(plain)) {
     if (entry.type !== FILE) continue;
-    if ((held += heldBytes(entry)) > MAX_FILES_BYTES || members.length > MAX_FILES_BYTES / BLOCK) {
+    if ((held += inMemoryBytes(entry)) > MAX_FILES_BYTES || members.length > MAX_FILES_BYTES / BLOCK) {
       throw new StreamError({ code: "backup-too-large", message: `is too large: ${FILES_TOO_LARGE}` });
     }
     const member = await scanMember(entry, inspectsK0s);
     members.push(member);
-    // The rest of a newer format may look quite different.
-    const known = member.name === MANIFEST ? judgeFormat(jsonOf(member)) : ok(undefined);
-    if (!known.ok) throw new StreamError(known.error);
+    // Check the format version right away, because the rest of a newer archive may have a different layout.
+    const formatCheck = member.name === MANIFEST ? judgeFormat(parseMemberJson(member)) : ok(undefined);
+    if (!formatCheck.ok) throw new StreamError(formatCheck.error);
   }
   return members;
 }
 
-const jsonOf = (member: ScannedMember | undefined): unknown => parseJson(new TextDecoder().decode(member?.bytes));
+const parseMemberJson = (member: ScannedMember | undefined): unknown =>
+  parseJson(new TextDecoder().decode(member?.bytes));
 
-/** Compares every member with its digest in the manifest. */
+/** Checks every archive member against its digest in the manifest. */
 async function verifyMembers(
   plain: ByteStream,
-  { inspectsK0s, reader }: { readonly inspectsK0s: boolean; readonly reader?: Reader | undefined },
+  { inspectsK0s, reader: restoringRelease }: { readonly inspectsK0s: boolean; readonly reader?: Reader | undefined },
 ): Promise<Result<{ readonly manifest: Manifest; readonly byName: ReadonlyMap<string, ScannedMember> }, AppError>> {
   const scanned = await scanMembers(plain, inspectsK0s).then(ok, streamFailure);
   if (!scanned.ok) {
     return scanned.error.code === "tar" ? fail("backup-foreign", `is no backup: ${scanned.error.message}`) : scanned;
   }
   const byName = new Map(scanned.value.map((member) => [member.name, member]));
-  const manifest = manifestSchema.safeParse(jsonOf(byName.get(MANIFEST))).data;
+  const manifest = manifestSchema.safeParse(parseMemberJson(byName.get(MANIFEST))).data;
   if (manifest === undefined) return fail("backup-foreign", "is no backup: it holds no manifest of Corium's");
-  const judged = reader === undefined ? ok(undefined) : judgeRelease(manifest, reader);
-  if (!judged.ok) return judged;
+  const compatibility = restoringRelease === undefined ? ok(undefined) : judgeRelease(manifest, restoringRelease);
+  if (!compatibility.ok) return compatibility;
 
   const members = scanned.value.filter(({ name }) => name !== MANIFEST);
-  const other = members.find(({ name, sha256 }) => manifest.digests[name] !== sha256 || !isPlain(name));
-  if (other !== undefined) return fail("backup-changed", `was changed: ${other.name} is not what its manifest says`);
+  const mismatched = members.find(({ name, sha256 }) => manifest.digests[name] !== sha256 || !isSafeRelativePath(name));
+  if (mismatched !== undefined)
+    return fail("backup-changed", `was changed: ${mismatched.name} is not what its manifest says`);
   const missing = [K0S, DATABASE, DOCUMENT, ...Object.keys(manifest.digests)].find((name) => !byName.has(name));
   return missing === undefined
     ? ok({ manifest, byName })
     : fail("backup-changed", `was changed: ${missing} is missing`);
 }
 
-/** The second half of `openBackup`, for an archive that `decrypt` opened elsewhere. Messages go on from the file's name. */
-export async function unpackBackup(plain: ByteStream, reader?: Reader): Promise<Result<Backup, AppError>> {
-  const verified = await verifyMembers(plain, { inspectsK0s: true, reader });
+/**
+ * Validates a backup archive that was already decrypted elsewhere. The caller must put the file name in front of error
+ * messages.
+ */
+export async function unpackBackup(plain: ByteStream, restoringRelease?: Reader): Promise<Result<Backup, AppError>> {
+  const verified = await verifyMembers(plain, { inspectsK0s: true, reader: restoringRelease });
   if (!verified.ok) return verified;
   const { manifest, byName } = verified.value;
   const [k0s, database, document] = [byName.get(K0S), byName.get(DATABASE), byName.get(DOCUMENT)?.bytes];
@@ -222,4 +242,4 @@ export async function unpackBackup(plain: ByteStream, reader?: Reader): Promise<
   });
 }
 
-const isPlain = (name: string): boolean => name.split("/").every((part) => !["", ".", ".."].includes(part));
+const isSafeRelativePath = (name: string): boolean => name.split("/").every((part) => !["", ".", ".."].includes(part));

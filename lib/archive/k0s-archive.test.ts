@@ -12,16 +12,16 @@ import { FILE, packTar, renderHeader } from "./tar.ts";
 const FILES = { "etcd-snapshot.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" };
 const MEMBERS = Object.entries(FILES).map(([name, text]) => ({ name, mode: 0o600, content: Buffer.from(text) }));
 
-async function verdict(archive: Uint8Array): Promise<string> {
+async function describeInspection(archive: Uint8Array): Promise<string> {
   const inspected = await inspectK0sArchive(streamOf(archive));
   return inspected.ok ? "good" : inspected.error.message;
 }
 
-async function namesIn(archive: Uint8Array): Promise<readonly string[]> {
+async function listEntryNames(archive: Uint8Array): Promise<readonly string[]> {
   return (await Array.fromAsync(readK0sArchive(streamOf(archive)))).map(({ name }) => name);
 }
 
-/** An archive that the program tar makes of `FILES` and of whatever `add` puts beside them. */
+/** Uses the real tar program to pack `FILES` and any extra files that `add` creates. */
 function packedByTar(format: string, add: (directory: string) => void): Uint8Array {
   const directory = mkdtempSync(`${tmpdir()}/corium-k0s-archive-`);
   try {
@@ -37,15 +37,15 @@ function packedByTar(format: string, add: (directory: string) => void): Uint8Arr
 test.each(["../x", "pki/../../x", "pki/..", "/etc/passwd", "manifests/site/../../../x", `pki/${"a/".repeat(200)}../x`])(
   "refuses the path %s",
   async (name) => {
-    expect(await verdict(k0sArchive({ ...FILES, [name]: "x" }))).toEndWith("a path that leads outside it");
+    expect(await describeInspection(k0sArchive({ ...FILES, [name]: "x" }))).toEndWith("a path that leads outside it");
   },
 );
 
 test("refuses symbolic and hard links", async () => {
   const symbolic = packedByTar("ustar", (directory) => symlinkSync("../..", `${directory}/pki/up`));
-  expect(await verdict(symbolic)).toContain('"./pki/up", a symbolic link');
+  expect(await describeInspection(symbolic)).toContain('"./pki/up", a symbolic link');
   const hard = packedByTar("ustar", (directory) => linkSync(`${directory}/pki/ca.key`, `${directory}/pki/copy`));
-  expect(await verdict(hard)).toContain("a hard link");
+  expect(await describeInspection(hard)).toContain("a hard link");
 });
 
 test.each([
@@ -55,26 +55,28 @@ test.each([
 ])("refuses an archive whose %s is missing, empty or elsewhere", async (name, why) => {
   const others = Object.fromEntries(Object.entries(FILES).filter(([each]) => each !== name));
   for (const files of [others, { ...others, [name]: "" }, { ...others, [`backup-staging/${name}`]: "x" }]) {
-    expect(await verdict(k0sArchive(files))).toContain(why);
+    expect(await describeInspection(k0sArchive(files))).toContain(why);
   }
 });
 
 test("refuses a name that is both a file and a directory", async () => {
-  expect(await verdict(k0sArchive({ ...FILES, "pki/ca.key/x": "" }))).toContain("both as a file and as a directory");
+  expect(await describeInspection(k0sArchive({ ...FILES, "pki/ca.key/x": "" }))).toContain(
+    "both as a file and as a directory",
+  );
 });
 
 test("refuses an archive that is truncated anywhere, or has a wrong checksum", async () => {
   const whole = k0sArchive(FILES);
   const wrong = whole.with(-6, (whole.at(-6) ?? 0) ^ 1);
-  const cutTar = gzipSync(packTar(MEMBERS, 0).subarray(0, -1024));
-  for (const archive of [wrong, cutTar, ...[0, 20, whole.length - 1].map((size) => whole.subarray(0, size))]) {
-    expect(await verdict(archive)).toContain("is damaged");
+  const truncatedTar = gzipSync(packTar(MEMBERS, 0).subarray(0, -1024));
+  for (const archive of [wrong, truncatedTar, ...[0, 20, whole.length - 1].map((size) => whole.subarray(0, size))]) {
+    expect(await describeInspection(archive)).toContain("is damaged");
   }
 });
 
 test("yields each directory once and before its content, and accepts a file twice", async () => {
   const helm = { name: "helmhome/repositories.yaml", mode: 0o600, content: Buffer.from("x") };
-  expect((await namesIn(gzipSync(packTar([...MEMBERS, helm, helm], 0)))).join(" ")).toBe(
+  expect((await listEntryNames(gzipSync(packTar([...MEMBERS, helm, helm], 0)))).join(" ")).toBe(
     "etcd-snapshot.db pki pki/ca.crt pki/ca.key helmhome helmhome/repositories.yaml helmhome/repositories.yaml",
   );
 });
@@ -109,5 +111,7 @@ test("refuses a datastore of 8 GiB, and names the limit", async () => {
   const record = Buffer.from(`19 size=${2 ** 33}\n`);
   const pax = renderHeader({ name: "pax", type: "x", mode: 0o600, sizeBytes: record.length }, 0);
   const tar = Buffer.concat([pax, record, new Uint8Array(512 - record.length), packTar(MEMBERS, 0)]);
-  expect(await verdict(gzipSync(tar))).toBe("k0s's archive unpacks to 8 GiB or more, which is too large to restore");
+  expect(await describeInspection(gzipSync(tar))).toBe(
+    "k0s's archive unpacks to 8 GiB or more, which is too large to restore",
+  );
 });

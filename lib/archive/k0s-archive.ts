@@ -1,6 +1,6 @@
 /**
- * The archive that `k0s backup` writes. Making a backup, checking one and restoring one all read it through `readK0sArchive`,
- * so a backup that the first two accept is one that the third accepts.
+ * Reads the archive that `k0s backup` writes. Creating, checking and restoring a backup all use `readK0sArchive`, so
+ * any backup that passes creation or a check is also accepted by a restore.
  */
 import { createGunzip } from "node:zlib";
 import { type AppError, appError } from "../core/app-error.ts";
@@ -19,11 +19,14 @@ const DATASTORES = new Map<string, K0sSummary["datastore"]>([
 /** Returns the kind of datastore that an entry holds; undefined for any other entry. */
 export const datastoreOf = (name: string): K0sSummary["datastore"] | undefined => DATASTORES.get(name);
 
-/** Without these k0s would start all the same, with a new CA that no node trusts. */
+/** Without these files k0s would still start, but with a new CA that no node trusts. */
 const CA_FILES = ["pki/ca.crt", "pki/ca.key"];
 const OTHER_TYPES: Readonly<Record<string, string>> = { "1": "a hard link", "2": "a symbolic link" };
 
-/** Every name is kept in memory while the archive is read. A real archive has about a hundred. */
+/**
+ * This limit exists because all entry names are kept in memory while the archive is read. A real archive has about a
+ * hundred entries.
+ */
 const MAX_NAMES_BYTES = 2 * 1024 * 1024;
 const MAX_COMPONENT_BYTES = 255;
 const INFLATE_CHUNK_BYTES = 256 * 1024;
@@ -33,37 +36,42 @@ const TOO_LARGE = appError(
   `k0s's archive unpacks to ${(MAX_UNPACKED_BYTES + 1) / 2 ** 30} GiB or more, which is too large to restore`,
 );
 
-const invalid = (why: string): StreamError => new StreamError(appError("backup-changed", `k0s's archive ${why}`));
+const invalidArchiveError = (reason: string): StreamError =>
+  new StreamError(appError("backup-changed", `k0s's archive ${reason}`));
 
-/** Returns the entry's name without a leading `./` or a trailing slash. */
+/** Throws for an unsafe or unsupported entry. Otherwise returns its name without a leading `./` or a trailing slash. */
 function checkEntry({ name, type }: Entry): string {
   const shown = JSON.stringify(name.slice(0, 200));
   const parts = name.split("/").filter((part) => part !== "" && part !== ".");
-  if (name.startsWith("/") || parts.includes("..")) throw invalid(`holds ${shown}, a path that leads outside it`);
+  if (name.startsWith("/") || parts.includes(".."))
+    throw invalidArchiveError(`holds ${shown}, a path that leads outside it`);
   if (name.includes("\0") || parts.some((part) => Buffer.byteLength(part) > MAX_COMPONENT_BYTES)) {
-    throw invalid(`holds ${shown}, which is not a valid file name`);
+    throw invalidArchiveError(`holds ${shown}, which is not a valid file name`);
   }
   if (type !== FILE && type !== DIRECTORY) {
-    throw invalid(`holds ${shown}, ${OTHER_TYPES[type] ?? "a special file"}; only files and directories are restored`);
+    throw invalidArchiveError(
+      `holds ${shown}, ${OTHER_TYPES[type] ?? "a special file"}; only files and directories are restored`,
+    );
   }
   return parts.join("/");
 }
 
 /**
- * Yields the entries as `k0s restore` needs them: each directory once, and before its content. A file may come twice, as Helm's
- * list of repositories does. The stream fails at its end if the datastore or the CA is missing.
+ * Yields the entries in the order `k0s restore` needs: each directory once, and before its content. A file may appear
+ * twice, as Helm's repository list does. The stream fails at its end if the datastore or the CA is missing.
  */
 export async function* readK0sArchive(archive: ByteStream): AsyncIterable<Entry> {
-  for await (const entry of naming(readEntries(archive))) yield { ...entry, content: naming(entry.content) };
+  for await (const entry of translateArchiveErrors(readEntries(archive)))
+    yield { ...entry, content: translateArchiveErrors(entry.content) };
 }
 
-/** Words the failures of gzip and tar as failures of this archive. */
-async function* naming<T>(source: AsyncIterable<T>): AsyncIterable<T> {
+/** Rethrows gzip and tar errors as a "k0s's archive is damaged" error. */
+async function* translateArchiveErrors<T>(source: AsyncIterable<T>): AsyncIterable<T> {
   try {
     yield* source;
   } catch (thrown) {
     const { code, message } = streamFailure(thrown).error;
-    throw code === "zlib" || code === "tar" ? invalid(`is damaged: ${message}`) : thrown;
+    throw code === "zlib" || code === "tar" ? invalidArchiveError(`is damaged: ${message}`) : thrown;
   }
 }
 
@@ -81,20 +89,20 @@ async function* readEntries(archive: ByteStream): AsyncIterable<Entry> {
       const earlier = seen.get(name)?.type;
       if (earlier === DIRECTORY && next.type === DIRECTORY) continue;
       if (earlier !== undefined && earlier !== next.type) {
-        throw invalid(`holds ${JSON.stringify(name)} both as a file and as a directory`);
+        throw invalidArchiveError(`holds ${JSON.stringify(name)} both as a file and as a directory`);
       }
-      if ((namesBytes += name.length) > MAX_NAMES_BYTES) throw invalid("holds too many files");
+      if ((namesBytes += name.length) > MAX_NAMES_BYTES) throw invalidArchiveError("holds too many files");
       seen.set(name, { type: next.type, sizeBytes: next.sizeBytes });
       yield next;
     }
   }
   const has = (name: string): boolean => seen.get(name)?.type === FILE && seen.get(name)?.sizeBytes !== 0;
-  // k0s leaves any other kind of database out, with only a warning.
+  // `k0s backup` omits any datastore other than etcd or SQLite and only prints a warning.
   const datastores = [...DATASTORES.keys()].filter((name) => seen.has(name));
-  if (datastores.length > 1) throw invalid("holds two datastores");
-  if (!datastores.some(has)) throw invalid("holds no datastore: neither etcd nor SQLite");
+  if (datastores.length > 1) throw invalidArchiveError("holds two datastores");
+  if (!datastores.some(has)) throw invalidArchiveError("holds no datastore: neither etcd nor SQLite");
   const missing = CA_FILES.find((name) => !has(name));
-  if (missing !== undefined) throw invalid(`holds no ${missing}`);
+  if (missing !== undefined) throw invalidArchiveError(`holds no ${missing}`);
 }
 
 const parentDirectory = (name: string): Entry => ({
@@ -105,7 +113,10 @@ const parentDirectory = (name: string): Entry => ({
   content: { async *[Symbol.asyncIterator]() {} },
 });
 
-/** Validates the archive. `error.code` is `backup-changed`, `backup-too-large`, or that of the stream. */
+/**
+ * Validates the k0s archive and returns its datastore kind and unpacked size. `error.code` is `backup-changed`,
+ * `backup-too-large`, or the code of the input stream's error.
+ */
 export async function inspectK0sArchive(archive: ByteStream): Promise<Result<K0sSummary, AppError>> {
   let datastore: K0sSummary["datastore"] = "etcd";
   let unpackedBytes = 0;

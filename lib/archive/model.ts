@@ -1,36 +1,48 @@
-/** What a backup holds. Its manifest is a promise: fields are only added, and anything else raises `BACKUP_FORMAT`. */
+/**
+ * Defines the contents of a backup. The manifest is a stable format: fields may be added, and any other change must
+ * increase `BACKUP_FORMAT_VERSION`.
+ */
 import { z } from "zod";
 import type { ByteRange, Payload } from "../core/byte-stream.ts";
 
 export const BACKUP_FORMAT = 1;
 
-/** The size of the encrypted file. S3 takes no more in one request. */
+/** The maximum size of an encrypted backup file. S3 accepts no more than this in a single request. */
 export const MAX_BACKUP_BYTES = 5 * 1024 ** 3;
 
-/** The size of k0s's archive when it is unpacked. A ustar header can't state a larger file, and etcd advises against more. */
+/**
+ * The maximum unpacked size of the k0s archive. A ustar header cannot describe a larger file, and etcd advises against
+ * a larger database.
+ */
 export const MAX_UNPACKED_BYTES = 8 * 1024 ** 3 - 1;
 
-/** The total size of the document and the node's own files, which are held in memory. */
+/**
+ * The maximum total size of the document and the node's own files in a backup. They are limited because they are held
+ * in memory.
+ */
 export const MAX_FILES_BYTES = 64 * 1024 ** 2;
 
 const optionalText = z.string().exactOptional();
 
 export const manifestSchema = z.object({
   format: z.int(),
-  /** Corium's version. */
+  /** The Corium version that created the backup. */
   release: z.string(),
   k0sVersion: z.string(),
-  /** The number of the database's last migration. */
+  /** The number of the last migration applied to Corium's database. */
   stateSchema: z.int(),
-  /** When it was begun, by the node's clock. */
+  /** The time the backup started, according to the node's clock. */
   at: z.iso.datetime(),
   hostname: z.string(),
   machineId: z.string(),
   role: z.enum(["single", "controller", "controller+worker"]),
-  /** `id` is `clusterIdOf` its CA: the same on every controller, and after a restore. */
+  /**
+   * `id` is the hash of the cluster's CA (`computeClusterId`). It is the same on every controller and survives a
+   * restore.
+   */
   cluster: z.object({ name: z.string(), id: z.string() }),
   datastore: z.enum(["etcd", "sqlite"]),
-  /** The baseline's `RecordedAddresses`. */
+  /** The IP addresses recorded in the node's baseline. */
   addresses: z.object({
     apiAddress: optionalText,
     peerAddress: optionalText,
@@ -38,48 +50,66 @@ export const manifestSchema = z.object({
     secondNodeIp: optionalText,
     unicastSourceIp: optionalText,
   }),
-  /** The members of etcd with their peer addresses, this node among them; with SQLite this node alone. */
+  /** The etcd members with their peer addresses, including this node. With SQLite the list holds only this node. */
   controllers: z.array(z.object({ name: z.string(), address: optionalText, isSelf: z.boolean() })),
-  /** The names of the cluster's Nodes; absent where Kubernetes did not answer. */
+  /** The names of the cluster's Nodes. Absent if the Kubernetes API did not respond. */
   nodes: z.array(z.string()).exactOptional(),
-  /** The names of the add-ons in the cluster, which a restore compares with its document. Absent like `nodes`. */
+  /**
+   * The names of the installed add-ons, which a restore compares with its document. Absent if the Kubernetes API did
+   * not respond.
+   */
   addons: z.array(z.string()).exactOptional(),
-  /** The Nodes and workloads that were down already, and that a restore does not wait for. Absent like `nodes`. */
+  /**
+   * The Nodes and workloads that were already down at backup time, so a restore does not wait for them. Absent if the
+   * Kubernetes API did not respond.
+   */
   notRunning: z.array(z.string()).exactOptional(),
-  /** The SHA-256 of every other member of the archive, by its name there. */
+  /** The SHA-256 of every archive member except the manifest, keyed by member name. */
   digests: z.record(z.string(), z.string()),
 });
 
 export type Manifest = Readonly<z.infer<typeof manifestSchema>>;
 
-/** What the node says of itself; the rest of a manifest follows from the content. */
+/**
+ * The manifest fields that describe the node and its cluster. The remaining fields are computed from the backup's
+ * content.
+ */
 export type BackupFacts = Omit<Manifest, "format" | "digests">;
 
 export interface NodeFile {
-  /** Where it lay: absolute, without `.` or `..`. */
+  /** The file's original path on the node. It is absolute and contains no `.` or `..`. */
   readonly path: string;
   readonly mode: number;
   readonly content: Uint8Array;
 }
 
 export interface BackupContent {
-  /** What `k0s backup` wrote and `k0s restore` takes, without image bundles. */
+  /** The archive that `k0s backup` wrote and `k0s restore` reads, without image bundles. */
   readonly k0s: Payload;
-  /** Corium's database as one file. The operation that made the backup is open in it. */
+  /**
+   * A single-file snapshot of Corium's database. In the snapshot, the operation that created the backup is still marked
+   * as running.
+   */
   readonly database: Payload;
-  /** The baseline's text. */
+  /** The text of the node's last applied document (the baseline). */
   readonly document: string;
-  /** The secrets and keys: what is kept of `/etc`, and the folders `api`, `luks` and `ssh` of the state. */
+  /**
+   * The node's secrets and keys: the persisted part of `/etc`, and the `api`, `luks` and `ssh` subdirectories of the
+   * state directory.
+   */
   readonly files: readonly NodeFile[];
 }
 
-/** What validating k0s's archive finds out about it. */
+/** The datastore kind and unpacked size of a validated k0s archive. */
 export interface K0sSummary {
   readonly datastore: Manifest["datastore"];
   readonly unpackedBytes: number;
 }
 
-/** A backup that was validated. Its large members are given as ranges of the decrypted archive. */
+/**
+ * A backup that passed validation. Its large members are byte ranges in the decrypted archive rather than data in
+ * memory.
+ */
 export interface Backup extends Pick<BackupContent, "document" | "files"> {
   readonly manifest: Manifest;
   readonly k0s: ByteRange & K0sSummary;

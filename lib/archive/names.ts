@@ -1,24 +1,33 @@
-/** What backups are called, and which of them retention lets go. */
+/** Formats and parses backup file names, and selects the backups that retention deletes. */
 
-const NAME = /^corium-([\w.-]+-[0-9a-f]{8})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z\.tar\.age$/;
+const BACKUP_NAME_PATTERN = /^corium-([\w.-]+-[0-9a-f]{8})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z\.tar\.age$/;
 
-/** With its cluster: a node that founds a new one under its old name never removes the backups of the former. */
+/**
+ * The file name includes the cluster ID, so a node that creates a new cluster under its old hostname never deletes the
+ * previous cluster's backups.
+ */
 export const backupName = (hostname: string, clusterId: string, at: string): string =>
   `corium-${hostname}-${clusterId.slice(0, 8)}-${at.replaceAll(/[-:]/g, "")}.tar.age`;
 
-/** Undefined for a name that is not a backup's. `maker`: the node and its cluster. */
+/**
+ * Returns undefined if the name is not a backup file name. `maker` identifies the node and cluster that created the
+ * backup.
+ */
 export function parseName(name: string): { readonly maker: string; readonly at: string } | undefined {
-  const [, maker, year, month, day, hour, minute, second] = NAME.exec(name) ?? [];
+  const [, maker, year, month, day, hour, minute, second] = BACKUP_NAME_PATTERN.exec(name) ?? [];
   return maker === undefined ? undefined : { maker, at: `${year}-${month}-${day}T${hour}:${minute}:${second}Z` };
 }
 
 /**
- * The names to remove, so that `keep` backups of the same maker stay. `good` was just read back, and stays whatever the clock
- * said. Every other file is somebody else's.
+ * Returns the file names to delete so that `keep` backups of the same node and cluster remain. `verifiedName` is the
+ * backup that was just verified, and it is kept regardless of its timestamp. Files from other nodes or programs are
+ * never returned.
  */
-export function expired(names: readonly string[], good: string, keep: number): readonly string[] {
-  const maker = parseName(good)?.maker;
-  const others = names.filter((name) => name !== good && maker !== undefined && parseName(name)?.maker === maker);
+export function expired(names: readonly string[], verifiedName: string, keep: number): readonly string[] {
+  const maker = parseName(verifiedName)?.maker;
+  const others = names.filter(
+    (name) => name !== verifiedName && maker !== undefined && parseName(name)?.maker === maker,
+  );
   return others
     .toSorted()
     .toReversed()

@@ -1,4 +1,7 @@
-/** Building blocks for byte streams. None of them holds more than a few chunks. */
+/**
+ * Provides building blocks for byte streams. Except for `collectStream`, none of them keeps more than a few chunks in
+ * memory.
+ */
 import type { Transform } from "node:stream";
 import { type AppError, appError } from "../core/app-error.ts";
 import { type ByteStream, StreamError } from "../core/byte-stream.ts";
@@ -20,7 +23,7 @@ export async function drain(source: ByteStream): Promise<number> {
   return sizeBytes;
 }
 
-/** Shows each chunk to `observe` before passing it on. */
+/** Calls `observe` with each chunk before passing the chunk on. */
 export async function* tap(source: ByteStream, observe: (chunk: Uint8Array) => unknown): ByteStream {
   for await (const chunk of source) {
     observe(chunk);
@@ -36,7 +39,10 @@ export function capped(source: ByteStream, maxBytes: number, error: AppError): B
   });
 }
 
-/** Reads a stream in portions of the caller's choice. Once the source has failed, every later call fails the same way. */
+/**
+ * Reads a stream in sizes that the caller chooses. Once the source has failed, every later call fails with the same
+ * error.
+ */
 export class ByteReader {
   /** The number of bytes returned so far. */
   position = 0;
@@ -70,7 +76,7 @@ export class ByteReader {
     return Buffer.concat(parts);
   }
 
-  /** Puts back the end of what was just read. */
+  /** Pushes back the last bytes that were read, so that the next read returns them again. */
   unread(bytes: Uint8Array): void {
     this.#buffered = Buffer.concat([bytes, this.#buffered]);
     this.position -= bytes.length;
@@ -102,8 +108,9 @@ export async function* rechunk(source: ByteStream, sizeBytes: number): ByteStrea
 }
 
 /**
- * Passes a stream through zlib, whose errors get the code `zlib`. Unlike with `pipeline`, the source is no longer being read
- * when the result has ended or failed, so the caller may go on reading what lies behind it.
+ * Passes a stream through zlib and gives zlib's errors the code `zlib`. Unlike `pipeline`, this function has stopped
+ * reading the source by the time the output ends or fails, so the caller can safely continue reading the data that
+ * follows.
  */
 export async function* throughZlib(source: ByteStream, zlib: Transform): ByteStream {
   let onWritten = (): void => undefined;

@@ -5,12 +5,12 @@ import { ByteReader } from "./stream.ts";
 import { BLOCK, type Header, paddingOf, parseHeader, parsePax, renderHeader } from "./tar.ts";
 
 export interface Entry extends Header {
-  /** Valid until the next entry is requested. Whatever is left unread is skipped. */
+  /** The content can be read only until the next entry is requested. Any unread bytes are then skipped. */
   readonly content: ByteStream;
 }
 
 export interface ReadEntry extends Entry {
-  /** Where the content begins in the archive. */
+  /** The byte offset of the entry's content in the archive. */
   readonly offset: number;
 }
 
@@ -18,15 +18,18 @@ const MAX_EXTENSION_BYTES = 16 * 1024;
 /** The entry types that describe the next entry: a pax header, and GNU tar's long name. */
 const [PAX, LONG_NAME] = ["x", "L"];
 
-const invalid = (why: string): StreamError => new StreamError(appError("tar", why));
+const invalidTarError = (reason: string): StreamError => new StreamError(appError("tar", reason));
 
-/** A malformed archive fails with the code `tar`. The source is read to its end, so that its own checksums are verified. */
+/**
+ * Yields the entries of a tar archive. A malformed archive fails with the code `tar`. The source is read to its end so
+ * that its own checksums (gzip, age) are verified.
+ */
 export async function* readTar(source: ByteStream): AsyncIterable<ReadEntry> {
   const reader = new ByteReader(source);
-  const upTo = (end: number): ByteStream => ({
+  const streamUpTo = (end: number): ByteStream => ({
     async *[Symbol.asyncIterator]() {
       while (reader.position < end) {
-        if (await reader.isAtEnd()) throw invalid(`it is truncated at byte ${reader.position}`);
+        if (await reader.isAtEnd()) throw invalidTarError(`it is truncated at byte ${reader.position}`);
         yield await reader.take(end - reader.position);
       }
     },
@@ -34,18 +37,19 @@ export async function* readTar(source: ByteStream): AsyncIterable<ReadEntry> {
   try {
     for (let extension: Partial<Header> = {}; ;) {
       const block = await reader.read(BLOCK);
-      if (block.length < BLOCK) throw invalid(`it is truncated at byte ${reader.position}`);
+      if (block.length < BLOCK) throw invalidTarError(`it is truncated at byte ${reader.position}`);
       if (block.every((byte) => byte === 0)) break;
       const parsed = parseHeader(block);
-      if (parsed === undefined) throw invalid(`it has no valid tar header at byte ${reader.position - BLOCK}`);
+      if (parsed === undefined) throw invalidTarError(`it has no valid tar header at byte ${reader.position - BLOCK}`);
       const [header, offset] = [{ ...parsed, ...extension }, reader.position];
       extension = {};
       if (header.type === PAX || header.type === LONG_NAME) {
-        if (header.sizeBytes > MAX_EXTENSION_BYTES) throw invalid(`its extended header at byte ${offset} is too long`);
+        if (header.sizeBytes > MAX_EXTENSION_BYTES)
+          throw invalidTarError(`its extended header at byte ${offset} is too long`);
         const text = Buffer.from(await reader.read(header.sizeBytes)).toString();
         extension = header.type === PAX ? parsePax(text) : { name: text.replace(/\0+$/, "") };
-      } else yield { ...header, offset, content: upTo(offset + header.sizeBytes) };
-      for await (const _ of upTo(offset + header.sizeBytes + paddingOf(header.sizeBytes).length));
+      } else yield { ...header, offset, content: streamUpTo(offset + header.sizeBytes) };
+      for await (const _ of streamUpTo(offset + header.sizeBytes + paddingOf(header.sizeBytes).length));
     }
     while (!(await reader.isAtEnd())) await reader.take(Number.POSITIVE_INFINITY);
   } finally {
@@ -61,7 +65,8 @@ export async function* writeTar(entries: AsyncIterable<Entry> | Iterable<Entry>,
       written += chunk.length;
       yield chunk;
     }
-    if (written !== entry.sizeBytes) throw invalid(`${entry.name} has ${written} bytes, expected ${entry.sizeBytes}`);
+    if (written !== entry.sizeBytes)
+      throw invalidTarError(`${entry.name} has ${written} bytes, expected ${entry.sizeBytes}`);
     yield paddingOf(written);
   }
   yield new Uint8Array(2 * BLOCK);

@@ -1,10 +1,13 @@
-/** The ustar format (POSIX, pax(1)). Bun's own archives know no modes, and what is unpacked must stay private. */
+/**
+ * Implements the ustar format (POSIX, pax(1)). Bun's built-in archive support has no file modes, and unpacked secrets
+ * must stay private.
+ */
 
 export const [FILE, DIRECTORY] = ["0", "5"];
 
 export interface Header {
   readonly name: string;
-  /** The type flag: `FILE`, `DIRECTORY` or another. */
+  /** The tar type flag, such as `TAR_TYPE_FILE` or `TAR_TYPE_DIRECTORY`. */
   readonly type: string;
   readonly mode: number;
   readonly sizeBytes: number;
@@ -17,41 +20,41 @@ export interface Member {
 }
 
 export const BLOCK = 512;
-/** Offset and length in a header. */
+/** Each of these constants is the offset and length of a field in the tar header. */
 const NAME = [0, 100] as const;
 const MODE = [100, 8] as const;
 const SIZE = [124, 12] as const;
 const MTIME = [136, 12] as const;
 const CHECKSUM = [148, 8] as const;
 const PREFIX = [345, 155] as const;
-const KIND_AT = 156;
-const MAGIC_AT = 257;
+const TYPE_OFFSET = 156;
+const MAGIC_OFFSET = 257;
 
 type Field = readonly [number, number];
 
 export const paddingOf = (sizeBytes: number): Uint8Array => new Uint8Array((BLOCK - (sizeBytes % BLOCK)) % BLOCK);
 
-/** Prefix and name; undefined where the two fields can't hold it. */
-function split(name: string): readonly [string, string] | undefined {
+/** Splits a path into the ustar prefix and name fields. Returns undefined if the path does not fit. */
+function splitUstarName(name: string): readonly [string, string] | undefined {
   if (Buffer.byteLength(name) <= NAME[1]) return ["", name];
   const at = name.lastIndexOf("/");
-  const [folder, last] = [name.slice(0, at), name.slice(at + 1)];
-  return at > 0 && Buffer.byteLength(folder) <= PREFIX[1] && Buffer.byteLength(last) <= NAME[1]
-    ? [folder, last]
+  const [directory, last] = [name.slice(0, at), name.slice(at + 1)];
+  return at > 0 && Buffer.byteLength(directory) <= PREFIX[1] && Buffer.byteLength(last) <= NAME[1]
+    ? [directory, last]
     : undefined;
 }
 
-export const fitsTar = (name: string): boolean => split(name) !== undefined;
+export const fitsTar = (name: string): boolean => splitUstarName(name) !== undefined;
 
 /** The checksum counts its own field as spaces. */
-const checksumOf = (block: Uint8Array): number =>
+const computeChecksum = (block: Uint8Array): number =>
   block.reduce((sum, byte, at) => sum + (at >= CHECKSUM[0] && at < CHECKSUM[0] + CHECKSUM[1] ? 0x20 : byte), 0);
 
 /** A name that does not fit into the header goes into a pax header before it. */
 export function renderHeader(header: Header, mtimeMs: number): Uint8Array {
-  const names = split(header.name);
+  const names = splitUstarName(header.name);
   if (names === undefined) {
-    // A record begins with its own length, which includes those digits.
+    // A pax record starts with its own length, and that length includes its own digits.
     const rest = ` path=${header.name}\n`;
     const restBytes = Buffer.byteLength(rest);
     const record = Buffer.from(`${restBytes + String(restBytes + String(restBytes).length).length}${rest}`);
@@ -66,9 +69,9 @@ export function renderHeader(header: Header, mtimeMs: number): Uint8Array {
   put(MODE, header.mode);
   put(SIZE, header.sizeBytes);
   put(MTIME, Math.floor(mtimeMs / 1000));
-  block.write(header.type, KIND_AT);
-  block.write("ustar\u000000", MAGIC_AT);
-  put(CHECKSUM, checksumOf(block));
+  block.write(header.type, TYPE_OFFSET);
+  block.write("ustar\u000000", MAGIC_OFFSET);
+  put(CHECKSUM, computeChecksum(block));
   return block;
 }
 
@@ -78,11 +81,12 @@ export function parseHeader(bytes: Uint8Array): Header | undefined {
   const text = ([offset, length]: Field): string =>
     block.toString("utf8", offset, offset + length).split("\0")[0] ?? "";
   const number = (field: Field): number => Number.parseInt(text(field), 8);
-  const magic = text([MAGIC_AT, 6]);
-  if (!magic.startsWith("ustar") || !(number(SIZE) >= 0) || number(CHECKSUM) !== checksumOf(block)) return undefined;
-  // GNU tar, whose magic ends with a space, has other fields in the place of the prefix.
+  const magic = text([MAGIC_OFFSET, 6]);
+  if (!magic.startsWith("ustar") || !(number(SIZE) >= 0) || number(CHECKSUM) !== computeChecksum(block))
+    return undefined;
+  // GNU tar, whose magic string ends with a space, stores other fields where ustar stores the prefix.
   const prefix = magic === "ustar" ? text(PREFIX) : "";
-  const type = text([KIND_AT, 1]) || FILE;
+  const type = text([TYPE_OFFSET, 1]) || FILE;
   return {
     name: prefix === "" ? text(NAME) : `${prefix}/${text(NAME)}`,
     type,
@@ -98,7 +102,7 @@ export function parsePax(records: string): Partial<Header> {
   return { ...(name !== undefined && { name }), ...(size !== undefined && { sizeBytes: Number(size) }) };
 }
 
-/** The length of the archive that holds these files. */
+/** Returns the size of a tar archive that contains these files. */
 export const tarBytes = (headers: readonly Header[]): number =>
   headers.reduce(
     (sum, header) => sum + renderHeader(header, 0).length + header.sizeBytes + paddingOf(header.sizeBytes).length,
@@ -115,7 +119,10 @@ export function packTar(members: readonly Member[], mtimeMs: number): Uint8Array
   return Buffer.concat([...parts, new Uint8Array(2 * BLOCK)]);
 }
 
-/** Undefined for anything but a whole archive. Members that are no plain files are left out. */
+/**
+ * Unpacks a tar archive in memory and returns only its regular files. Returns undefined if the archive is invalid or
+ * incomplete.
+ */
 export function unpackTar(archive: Uint8Array): readonly Member[] | undefined {
   const members: Member[] = [];
   for (let at = 0; at + BLOCK <= archive.length;) {

@@ -1,4 +1,4 @@
-/** `corium backup`: what corium-backup.timer starts. Composition root. */
+/** Entry point and composition root of `corium backup`, which corium-backup.timer starts. */
 import { realHost } from "../../lib/host/real.ts";
 import { realBucket } from "../../lib/host/s3.ts";
 import { formatError } from "../../lib/core/app-error.ts";
@@ -10,18 +10,18 @@ import { readBootFacts } from "../node/machine.ts";
 import { runScheduled } from "./operation.ts";
 
 export const backupCommand: Command = async (argv, io) => {
-  const complain = (text: string, status: number): number => {
+  const reportError = (text: string, status: number): number => {
     io.err(`corium backup: ${text}\n`);
     return status;
   };
-  if (argv.length > 0) return complain("usage: corium backup", 2);
+  if (argv.length > 0) return reportError("usage: corium backup", 2);
   const [host, paths] = [realHost(), nodePaths()];
-  if ((await readBootFacts(host, paths))?.mode !== "disk") return complain("this is no installed node", 1);
+  if ((await readBootFacts(host, paths))?.mode !== "disk") return reportError("this is no installed node", 1);
   const opened = openState(paths);
-  if (!opened.ok) return complain(formatError(opened.error), 1);
+  if (!opened.ok) return reportError(formatError(opened.error), 1);
   try {
-    const made = await runScheduled({ host, state: opened.value, paths, version, openBucket: realBucket }, io.signal);
-    return made.ok ? 0 : complain(formatError(made.error), 1);
+    const result = await runScheduled({ host, state: opened.value, paths, version, openBucket: realBucket }, io.signal);
+    return result.ok ? 0 : reportError(formatError(result.error), 1);
   } finally {
     opened.value.close();
   }

@@ -1,13 +1,16 @@
-/** What a backup records about the running cluster for a later restore. A field is absent where Kubernetes did not answer. */
+/**
+ * Reads the cluster state that a backup records for a later restore. A field is absent if the Kubernetes API did not
+ * respond.
+ */
 import type { Manifest } from "../../lib/archive/model.ts";
 import { readCharts } from "../../k0s/charts/ask.ts";
 import { findMissing, recordOf } from "../../k0s/workload/missing.ts";
 import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
-/** A kubelet renews its lease every 10 seconds; the rest allows for clocks that differ. */
-const SILENT_MS = 120_000;
-/** Keeps the manifest small. A restore waits for what does not fit, and reports it. */
+/** A kubelet renews its lease every 10 seconds. The rest of this limit allows for clock skew. */
+const LEASE_STALE_AFTER_MS = 120_000;
+/** This limit keeps the manifest small. A restore waits for any entries that were left out, and reports them. */
 const MAX_NOT_RUNNING = 1_000;
 
 export async function readClusterFacts(host: Host): Promise<Pick<Manifest, "addons" | "notRunning">> {
@@ -17,12 +20,12 @@ export async function readClusterFacts(host: Host): Promise<Pick<Manifest, "addo
 }
 
 async function listNotRunning(host: Host): Promise<string[] | undefined> {
-  const sinceMs = host.clock.nowMs() - SILENT_MS;
+  const sinceMs = host.clock.nowMs() - LEASE_STALE_AFTER_MS;
   const snapshot = await readClusterSnapshot(host);
   if (!snapshot.ok) return undefined;
   const find = (ignored: readonly string[]): readonly string[] =>
     findMissing(snapshot.value, { sinceMs, untilMs: Infinity, ignored }).map(recordOf);
-  // A DaemonSet that lacks only the pod of a dead Node is still waited for on the other Nodes.
+  // If a DaemonSet is missing only its pod on a dead Node, a restore still waits for its pods on the other Nodes.
   const nodes = find([]).filter((id) => id.startsWith("Node "));
   return [...new Set([...nodes, ...find(nodes)])].slice(0, MAX_NOT_RUNNING);
 }

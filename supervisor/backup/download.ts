@@ -1,4 +1,4 @@
-/** A stored backup as the body of a response. */
+/** Streams a stored backup as the body of an HTTP response. */
 import { tooLarge } from "../../lib/archive/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { ByteReader } from "../../lib/archive/stream.ts";
@@ -8,15 +8,15 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { Place } from "./model.ts";
 
 /**
- * Waits for the first chunk, because a failure after the response has begun can only be reported by closing the connection.
- * The stream fails if its length is not the listed one.
+ * Waits for the first chunk before returning, because a failure after the response has started can only be reported by
+ * closing the connection. The stream fails if its length differs from the listed size.
  */
 export async function startReading(
-  place: Place,
+  destination: Place,
   { name, sizeBytes }: { readonly name: string; readonly sizeBytes: number },
 ): Promise<Result<SizedStream, AppError>> {
   if (sizeBytes > MAX_BACKUP_BYTES) return tooLarge(sizeBytes);
-  const reader = new ByteReader(place.get(name, sizeBytes));
+  const reader = new ByteReader(destination.get(name, sizeBytes));
   const started = await reader.isAtEnd().then(ok, streamFailure);
   if (!started.ok) return started;
   // A generator would not close the reader if it were cancelled before its first chunk.

@@ -1,4 +1,4 @@
-/** What goes into a backup, and what the node says of itself in it. */
+/** Collects the content of a backup and the metadata that describes the node. */
 import { createHash } from "node:crypto";
 import { inspectK0sArchive } from "../../lib/archive/k0s-archive.ts";
 import type { BackupContent, BackupFacts, NodeFile } from "../../lib/archive/model.ts";
@@ -21,26 +21,33 @@ import { isSqliteError } from "../../state/sqlite.ts";
 import { readClusterFacts } from "./cluster-facts.ts";
 import type { BackupPorts } from "./model.ts";
 
-/** What is known before k0s is asked. */
+/** The backup metadata that is known before `k0s backup` runs. */
 export type Maker = Pick<BackupFacts, "at" | "role" | "cluster"> & { readonly baseline: Baseline };
 
-type Gathered = Result<{ readonly facts: BackupFacts; readonly content: BackupContent }, AppError>;
+type CollectResult = Result<{ readonly facts: BackupFacts; readonly content: BackupContent }, AppError>;
 
-const KEY_FOLDERS = ["api", "luks", "ssh"];
+const KEY_DIRECTORIES = ["api", "luks", "ssh"];
 const MAX_FILE_BYTES = 16 * 1024 * 1024;
 
-/** The large members of the result are files in `staging`. */
-export async function gather(ports: BackupPorts, { baseline, ...known }: Maker, staging: string): Promise<Gathered> {
+/**
+ * Collects everything that goes into a backup. The k0s archive and the database snapshot are written as files in
+ * `staging`.
+ */
+export async function gather(
+  ports: BackupPorts,
+  { baseline, ...metadata }: Maker,
+  staging: string,
+): Promise<CollectResult> {
   const { host, paths, version } = ports;
   const path = await takeK0sBackup(host, staging);
   if (!path.ok) return path;
-  const k0s = await measure(host.files, path.value, inspectK0sArchive);
+  const k0s = await hashWhileReading(host.files, path.value, inspectK0sArchive);
   if (!k0s.ok) return k0s.error.code === "backup-changed" ? fail("k0s-backup", k0s.error.message) : k0s;
   const [archive, { datastore }] = k0s.value;
-  const database = await snapshot(ports, `${staging}/corium.db`);
+  const database = await snapshotDatabase(ports, `${staging}/corium.db`);
   if (!database.ok) return database;
   const files: NodeFile[] = [];
-  const trees = KEY_FOLDERS.map((name) => `${paths.stateDir}/${name}`).map((path) => [path, path] as const);
+  const trees = KEY_DIRECTORIES.map((name) => `${paths.stateDir}/${name}`).map((path) => [path, path] as const);
   for (const [from, as] of [[paths.keptEtc, "/etc"] as const, ...trees]) {
     const read = await readTree(host.files, from, as);
     if (!read.ok) return read;
@@ -57,7 +64,7 @@ export async function gather(ports: BackupPorts, { baseline, ...known }: Maker, 
       release: version,
       k0sVersion: k0sVersion.value,
       stateSchema: Math.max(...MIGRATIONS.map(({ number }) => number)),
-      ...known,
+      ...metadata,
       hostname,
       machineId,
       datastore,
@@ -71,7 +78,7 @@ export async function gather(ports: BackupPorts, { baseline, ...known }: Maker, 
 }
 
 /** Hashes a file while `consume` reads it. */
-async function measure<T>(
+async function hashWhileReading<T>(
   files: Files,
   path: string,
   consume: (chunks: ByteStream) => Promise<Result<T, AppError>>,
@@ -86,18 +93,21 @@ async function measure<T>(
   return ok([{ sizeBytes, sha256: hash.digest("hex"), read }, consumed.value]);
 }
 
-async function snapshot({ host, state }: BackupPorts, path: string): Promise<Result<Payload, AppError>> {
+async function snapshotDatabase({ host, state }: BackupPorts, path: string): Promise<Result<Payload, AppError>> {
   try {
     state.snapshotTo(path);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
     return fail("state", `the database can't be copied: ${thrown.message}`);
   }
-  const measured = await measure(host.files, path, (chunks) => drain(chunks).then(ok, streamFailure));
+  const measured = await hashWhileReading(host.files, path, (chunks) => drain(chunks).then(ok, streamFailure));
   return measured.ok ? ok(measured.value[0]) : measured;
 }
 
-/** A restore names them as what has to be switched off first, so there is no backup without them. */
+/**
+ * Lists the cluster's controllers. A backup fails without this list, because a restore uses it to say which controllers
+ * must be powered off first.
+ */
 async function readControllers(
   { host }: BackupPorts,
   { hostname, addresses }: Baseline,
@@ -115,7 +125,7 @@ async function readControllers(
   return ok(members.value.map((one) => ({ name: one.name, address: peerAddressOf(one.url), isSelf: one === own })));
 }
 
-/** The plain files at and below `from`, named as if it were `as`. */
+/** Reads all regular files under `from`, and replaces that prefix with `as` in the returned paths. */
 async function readTree(files: Files, from: string, as: string): Promise<Result<readonly NodeFile[], AppError>> {
   const stat = await files.stat(from, { noFollow: true });
   if (!stat.ok) return stat;

@@ -1,4 +1,4 @@
-/** Whether a backup has room in a folder. */
+/** Checks whether a directory is a safe location for backups and has enough free space. */
 import { formatSize } from "../../disks/describe.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
 import { K0S_DATA, STAGING_DIRECTORIES } from "../../k0s/paths.ts";
@@ -9,68 +9,79 @@ import { ok, type Result } from "../../lib/core/result.ts";
 export interface FolderFacts {
   readonly folder: string;
   readonly stateDir: string;
-  /** Where the document mounts something. */
+  /** The mount points that the document declares. */
   readonly declared: readonly string[];
-  /** The filesystems that lie on disks. */
+  /** The mounted filesystems that are backed by disks. */
   readonly mounts: readonly MountedFilesystem[];
 }
 
 const GIB = 1024 ** 3;
-const ELSEWHERE =
+const CHOOSE_OTHER_PATH_HINT =
   "set backup.path (on a receiver backupStore.path) to a folder of a data disk, or to /var/corium/backups";
 
-const isWithin = (path: string, folder: string): boolean => folder === "/" || `${path}/`.startsWith(`${folder}/`);
+const isWithin = (path: string, directory: string): boolean =>
+  directory === "/" || `${path}/`.startsWith(`${directory}/`);
 
-const holderOf = (folder: string, mounts: FolderFacts["mounts"]): MountedFilesystem | undefined =>
-  mounts.filter(({ point }) => isWithin(folder, point)).toSorted((a, b) => b.point.length - a.point.length)[0];
+const findContainingMount = (directory: string, mounts: FolderFacts["mounts"]): MountedFilesystem | undefined =>
+  mounts.filter(({ point }) => isWithin(directory, point)).toSorted((a, b) => b.point.length - a.point.length)[0];
 
-/** The filesystem that holds it. What lies under an absent disk's mount point is neither read nor written. */
+/**
+ * Checks that the directory is on a mounted disk and has no other use, and returns its filesystem. A directory under
+ * the mount point of a missing disk is refused for both reading and writing.
+ */
 export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppError> {
   const { folder, stateDir, declared, mounts } = facts;
   if (mounts.length === 0) return fail("backup-folder", "what is mounted can't be read");
   const absent = declared.find((point) => isWithin(folder, point) && !mounts.some((mount) => mount.point === point));
   if (absent !== undefined) return fail("backup-folder", `its disk is not mounted at ${absent}`);
-  // These are emptied by a boot, a restore or a reset, or packed into each backup.
-  const taken = [
+  // These directories are emptied by a boot, a restore or a reset, or are included in every backup.
+  const reservedDirectory = [
     ...STATE_FOLDERS.map((name) => `${stateDir}/${name}`),
     UPGRADE_FOLDER,
     RESTORE_UPLOADS,
     ...STAGING_DIRECTORIES,
     ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
   ].find((own) => isWithin(folder, own));
-  if (taken !== undefined) return fail("backup-folder", `${taken} has another use`, { hint: ELSEWHERE });
-  const holder = holderOf(folder, mounts);
-  // The root is the image, and what is writable below it without a disk of its own is in memory.
-  if (holder === undefined || holder.point === "/") {
-    return fail("backup-folder", "it lies on no disk, and would be gone with the next boot", { hint: ELSEWHERE });
+  if (reservedDirectory !== undefined)
+    return fail("backup-folder", `${reservedDirectory} has another use`, { hint: CHOOSE_OTHER_PATH_HINT });
+  const containingMount = findContainingMount(folder, mounts);
+  // The root filesystem is the OS image, and any writable path under it that has no disk of its own is in memory.
+  if (containingMount === undefined || containingMount.point === "/") {
+    return fail("backup-folder", "it lies on no disk, and would be gone with the next boot", {
+      hint: CHOOSE_OTHER_PATH_HINT,
+    });
   }
-  return ok(holder);
+  return ok(containingMount);
 }
 
 /**
- * Half of the state partition stays free, and of any other filesystem a tenth, up to 1 GiB. Another node must not be able to bring
- * k0s's filesystem below the 15 % at which a kubelet evicts pods, so it leaves a fifth of that.
+ * Checks that a backup leaves enough space free: half of the state partition, or a tenth (at most 1 GiB) of any other
+ * filesystem. A backup from another node must leave a fifth of k0s's filesystem free, so that it cannot push free space
+ * below the 15% at which the kubelet evicts pods.
  */
 export function judgeRoom(
   facts: FolderFacts & { readonly isForOther: boolean },
-  wantedBytes: number,
+  requiredBytes: number,
 ): Result<void, AppError> {
-  const holder = judgeFolder(facts);
-  if (!holder.ok) return holder;
-  const { point, sizeBytes = 0, availableBytes = 0 } = holder.value;
+  const containingMount = judgeFolder(facts);
+  if (!containingMount.ok) return containingMount;
+  const { point, sizeBytes = 0, availableBytes = 0 } = containingMount.value;
   const isState = point === facts.stateDir;
-  const isBesidePods = facts.isForOther && holder.value === holderOf(K0S_DATA, facts.mounts);
-  const reserve = Math.floor(isState ? sizeBytes / 2 : isBesidePods ? sizeBytes / 5 : Math.min(sizeBytes / 10, GIB));
-  if (availableBytes - wantedBytes >= reserve) return ok(undefined);
-  const [wanted, free, kept] = [wantedBytes, availableBytes, reserve].map(formatSize);
-  return fail("backup-room", `${wanted} do not fit: ${point} has ${free} free, and ${kept} must stay so`, {
-    hint: isState ? ELSEWHERE : "make room there",
+  const sharesK0sFilesystem = facts.isForOther && containingMount.value === findContainingMount(K0S_DATA, facts.mounts);
+  const reserve = Math.floor(
+    isState ? sizeBytes / 2 : sharesK0sFilesystem ? sizeBytes / 5 : Math.min(sizeBytes / 10, GIB),
+  );
+  if (availableBytes - requiredBytes >= reserve) return ok(undefined);
+  const [required, free, reserved] = [requiredBytes, availableBytes, reserve].map(formatSize);
+  return fail("backup-room", `${required} do not fit: ${point} has ${free} free, and ${reserved} must stay so`, {
+    hint: isState ? CHOOSE_OTHER_PATH_HINT : "make room there",
   });
 }
 
 /**
- * Staging holds a copy of the datastore and its archive, and later the archive and the encrypted backup. The archive may be as
- * large as the datastore. The running datastore shares that filesystem, so staging must never fill it.
+ * Checks that the staging directory has room for twice the datastore. Staging first holds a copy of the datastore and
+ * its archive, then the archive and the encrypted backup, and the archive may be as large as the datastore. The running
+ * datastore shares this filesystem, so staging must never fill it.
  */
 export function judgeStaging(
   directory: string,
@@ -79,10 +90,10 @@ export function judgeStaging(
 ): Result<void, AppError> {
   const reserve = Math.floor(Math.min(filesystem.sizeBytes / 10, GIB));
   if (filesystem.freeBytes - 2 * datastoreBytes >= reserve) return ok(undefined);
-  const [wanted, free, kept] = [2 * datastoreBytes, filesystem.freeBytes, reserve].map(formatSize);
+  const [required, free, reserved] = [2 * datastoreBytes, filesystem.freeBytes, reserve].map(formatSize);
   return fail(
     "backup-room",
-    `making the backup takes up to ${wanted} in ${directory}, where ${free} are free and ${kept} must stay free`,
+    `making the backup takes up to ${required} in ${directory}, where ${free} are free and ${reserved} must stay free`,
     {
       hint: "free some space on that filesystem",
     },

@@ -1,11 +1,17 @@
-/** Removes the plaintext that a killed backup or restore left. After a power cut corium-remove-staging.service does so too. */
+/**
+ * Removes the plaintext files that a killed backup or restore left behind. After a power loss,
+ * corium-remove-staging.service does the same.
+ */
 import { removeStaging } from "../../k0s/backup.ts";
 import { STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { cutOff } from "../../state/runner.ts";
 import type { BackupPorts } from "./model.ts";
 
-/** Returns the failures. Does nothing while a living process has an operation open, because the files may be its own. */
+/**
+ * Deletes the staging directories and returns any errors. Does nothing while a live process has an operation running,
+ * because that process may be using the files.
+ */
 export async function removeLeftovers({
   host,
   state,

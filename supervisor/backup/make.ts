@@ -1,4 +1,7 @@
-/** One backup: gathered, sealed, and in each place written, read back and judged. Only then do older ones go. */
+/**
+ * Creates one backup: collects and encrypts the content, then writes it to each destination and reads it back to verify
+ * it. Older backups are deleted only after that.
+ */
 import { createHash } from "node:crypto";
 import type { Opener } from "../../lib/archive/age.ts";
 import { clusterIdOf, sealBackup, verifyCopy } from "../../lib/archive/archive.ts";
@@ -32,7 +35,7 @@ export interface BackupPlan {
   readonly recipients: readonly string[];
   readonly places: readonly Place[];
   readonly datastore: Datastore;
-  /** The directory that holds plaintext while the backup is made. */
+  /** The directory that holds plaintext while the backup is being created. */
   readonly staging: string;
   readonly keep: number;
   readonly isScheduled: boolean;
@@ -44,29 +47,32 @@ export interface MadeBackup {
   readonly places: readonly string[];
 }
 
-const GATHER = { id: "backup:gather", title: "save k0s's datastore and the node's state" };
-const SEAL = { id: "backup:seal", title: "encrypt it" };
+const COLLECT_STEP = { id: "backup:gather", title: "save k0s's datastore and the node's state" };
+const ENCRYPT_STEP = { id: "backup:seal", title: "encrypt it" };
 const storeStep = ({ name }: Place) => ({ id: `backup:store:${name}`, title: `put it into ${name}, and read it back` });
 
-export const stepsOf = ({ places }: BackupPlan) => [GATHER, SEAL, ...places.map(storeStep)];
+export const stepsOf = ({ places }: BackupPlan) => [COLLECT_STEP, ENCRYPT_STEP, ...places.map(storeStep)];
 
 /**
- * A backup inside an operation that the caller has open, such as an upgrade: it adds its steps, and ends nothing. The codes of
- * `planBackup` say that none was tried.
+ * Creates a backup as part of an operation that the caller has started, such as an upgrade. It adds its steps to that
+ * operation and does not finish it. An error code from `planBackup` means that no backup was attempted.
  */
 export async function makeBackup(
   ports: BackupPorts,
   run: Pick<Run, "step">,
-  order: BackupOrder,
+  options: BackupOrder,
 ): Promise<Result<MadeBackup, AppError>> {
-  const plan = await planBackup(ports, order);
+  const plan = await planBackup(ports, options);
   return plan.ok ? carryOutBackup(ports, run, plan.value) : plan;
 }
 
-/** Changes nothing. `error.code`: `not-in-service`, `not-a-controller`, `not-scheduled`, `no-recipients`, or that of a file. */
-export async function planBackup(ports: BackupPorts, order: BackupOrder): Promise<Result<BackupPlan, AppError>> {
+/**
+ * Plans a backup without changing anything. `error.code` is `not-in-service`, `not-a-controller`, `not-scheduled`,
+ * `no-recipients`, or the code of a file error.
+ */
+export async function planBackup(ports: BackupPorts, options: BackupOrder): Promise<Result<BackupPlan, AppError>> {
   const { host, state } = ports;
-  const { isScheduled } = order;
+  const { isScheduled } = options;
   const [baseline, document] = [state.baseline.get(), documentReader(state)()?.document];
   if (baseline === undefined || document?.role === undefined) {
     return fail("not-in-service", "this node is in no cluster yet");
@@ -76,11 +82,11 @@ export async function planBackup(ports: BackupPorts, order: BackupOrder): Promis
   if (isScheduled && backup === undefined) {
     return fail("not-scheduled", "the document schedules no backups", { hint: "set backup.enabled: true" });
   }
-  const recipients = usableRecipients([...(backup?.recipients ?? []), ...(order.recipients ?? [])]);
+  const recipients = usableRecipients([...(backup?.recipients ?? []), ...(options.recipients ?? [])]);
   if (recipients.length === 0) return err({ code: "no-recipients", ...NO_RECIPIENTS });
-  const authority = await host.files.readText(`${K0S_DATA}/pki/ca.crt`, { maxBytes: 64 * 1024 });
-  if (!authority.ok) return authority;
-  const cluster = { name: document.cluster.name, id: clusterIdOf(authority.value) };
+  const caCertificate = await host.files.readText(`${K0S_DATA}/pki/ca.crt`, { maxBytes: 64 * 1024 });
+  if (!caCertificate.ok) return caCertificate;
+  const cluster = { name: document.cluster.name, id: clusterIdOf(caCertificate.value) };
   const datastore = document.storage.type;
   const at = new Date(host.clock.nowMs()).toISOString();
   return ok({
@@ -100,30 +106,30 @@ export async function carryOutBackup(
   run: Pick<Run, "step">,
   plan: BackupPlan,
 ): Promise<Result<MadeBackup, AppError>> {
-  const made = await makeAndCleanUp(ports, run, plan);
-  if (!plan.isScheduled) return made;
-  if (made.ok) recordGood(ports.state, { name: plan.name, at: plan.maker.at, sizeBytes: made.value.sizeBytes });
-  else recordFailed(ports.state, ports.host.clock.nowMs(), inOneLine(made.error));
-  return made;
+  const created = await createAndCleanUp(ports, run, plan);
+  if (!plan.isScheduled) return created;
+  if (created.ok) recordGood(ports.state, { name: plan.name, at: plan.maker.at, sizeBytes: created.value.sizeBytes });
+  else recordFailed(ports.state, ports.host.clock.nowMs(), inOneLine(created.error));
+  return created;
 }
 
-async function makeAndCleanUp(
+async function createAndCleanUp(
   ports: BackupPorts,
   run: Pick<Run, "step">,
   plan: BackupPlan,
 ): Promise<Result<MadeBackup, AppError>> {
-  const made = await sealAndStore(ports, run, plan).catch(async (thrown: unknown) => {
+  const created = await encryptAndStore(ports, run, plan).catch(async (thrown: unknown) => {
     await removeStaging(ports.host, plan.staging);
     throw thrown;
   });
   const removed = await removeStaging(ports.host, plan.staging);
-  if (removed.ok || !made.ok) return made;
+  if (removed.ok || !created.ok) return created;
   return fail("backup-folder", `failed to remove ${plan.staging}, which holds the cluster's keys`, {
     cause: removed.error,
   });
 }
 
-/** Removes what an interrupted backup left, and checks the free space. */
+/** Removes files left by an interrupted backup and checks the free space. */
 async function prepareStaging(
   { host }: BackupPorts,
   { staging, datastore }: BackupPlan,
@@ -138,17 +144,20 @@ async function prepareStaging(
   return judgeStaging(parent, datastoreBytes.value, { sizeBytes: size.value, freeBytes: free.value });
 }
 
-type SealedFile = Payload & { readonly opener: Opener };
+type EncryptedFile = Payload & { readonly opener: Opener };
 
-/** Encrypts once, into a file from which every place is served. k0s's archive is removed to free its space. */
-async function sealToFile(
+/**
+ * Encrypts the backup once, into a file that is then copied to every destination. The k0s archive is deleted afterwards
+ * to free its space.
+ */
+async function encryptToFile(
   { host: { files } }: BackupPorts,
   { staging, recipients }: BackupPlan,
   { facts, content }: { readonly facts: BackupFacts; readonly content: BackupContent },
-): Promise<Result<SealedFile, AppError>> {
-  const sealed = await sealBackup(facts, content, recipients);
-  if (!sealed.ok) return sealed;
-  const { sizeBytes, chunks, opener } = sealed.value;
+): Promise<Result<EncryptedFile, AppError>> {
+  const encrypted = await sealBackup(facts, content, recipients);
+  if (!encrypted.ok) return encrypted;
+  const { sizeBytes, chunks, opener } = encrypted.value;
   const [path, hash] = [`${staging}/backup.tar.age`, createHash("sha256")];
   const written = await files.write(
     path,
@@ -161,55 +170,63 @@ async function sealToFile(
     : removed;
 }
 
-async function sealAndStore(
+async function encryptAndStore(
   ports: BackupPorts,
   run: Pick<Run, "step">,
   plan: BackupPlan,
 ): Promise<Result<MadeBackup, AppError>> {
-  const gathered = await run.step(GATHER, async () => {
+  const collected = await run.step(COLLECT_STEP, async () => {
     const prepared = await prepareStaging(ports, plan);
     return prepared.ok ? gather(ports, plan.maker, plan.staging) : prepared;
   });
-  if (!gathered.ok) return gathered;
-  const sealed = await run.step(SEAL, () => sealToFile(ports, plan, gathered.value));
-  if (!sealed.ok) return sealed;
-  // A place that fails keeps no other from getting it.
+  if (!collected.ok) return collected;
+  const encrypted = await run.step(ENCRYPT_STEP, () => encryptToFile(ports, plan, collected.value));
+  if (!encrypted.ok) return encrypted;
+  // A failure at one destination does not stop the backup from being written to the others.
   const failures: AppError[] = [];
-  for (const place of plan.places) {
-    const stored = await run.step(storeStep(place), () => store(place, plan, sealed.value));
-    if (!stored.ok) failures.push(appError(stored.error.code, place.name, { cause: stored.error }));
+  for (const destination of plan.places) {
+    const stored = await run.step(storeStep(destination), () => storeAndVerify(destination, plan, encrypted.value));
+    if (!stored.ok) failures.push(appError(stored.error.code, destination.name, { cause: stored.error }));
   }
   const [first, ...more] = failures;
   if (first !== undefined) return err({ ...first, details: more.map(inOneLine) });
-  return ok({ name: plan.name, sizeBytes: sealed.value.sizeBytes, places: plan.places.map(({ name }) => name) });
+  return ok({ name: plan.name, sizeBytes: encrypted.value.sizeBytes, places: plan.places.map(({ name }) => name) });
 }
 
-/** The codes that say that the file is bad. Any other says that it could not be read. */
-const VERDICTS = ["backup-foreign", "backup-cut", "backup-changed", "backup-key", "backup-too-large"];
+/** These error codes mean that the stored backup is corrupt. Any other code means that it could not be read. */
+const CORRUPTION_CODES = ["backup-foreign", "backup-cut", "backup-changed", "backup-key", "backup-too-large"];
 
-async function store(place: Place, { name, keep }: BackupPlan, sealed: SealedFile): Promise<Result<void, AppError>> {
-  const put = await place.put(name, sealed);
+async function storeAndVerify(
+  destination: Place,
+  { name, keep }: BackupPlan,
+  encrypted: EncryptedFile,
+): Promise<Result<void, AppError>> {
+  const put = await destination.put(name, encrypted);
   if (!put.ok) return put;
-  const chunks = place.get(name, sealed.sizeBytes);
-  const judged = await verifyCopy({ name: "what was read back", chunks }, sealed.opener);
-  if (!judged.ok) {
-    if (!VERDICTS.includes(judged.error.code)) {
-      return fail("backup-unread", "it was written, and can't be read back", { cause: judged.error });
+  const chunks = destination.get(name, encrypted.sizeBytes);
+  const verified = await verifyCopy({ name: "what was read back", chunks }, encrypted.opener);
+  if (!verified.ok) {
+    if (!CORRUPTION_CODES.includes(verified.error.code)) {
+      return fail("backup-unread", "it was written, and can't be read back", { cause: verified.error });
     }
-    // A bad one would take the place of a good one among those that are kept.
-    await place.remove(name);
-    return fail(judged.error.code, judged.error.message);
+    // Delete the corrupt copy, or retention would count it and drop a good backup instead.
+    await destination.remove(name);
+    return fail(verified.error.code, verified.error.message);
   }
-  const pruned = await prune(place, name, keep);
+  const pruned = await deleteExpiredBackups(destination, name, keep);
   return pruned.ok ? pruned : fail("backup-retention", "it is good, but older ones stay", { cause: pruned.error });
 }
 
-async function prune(place: Place, good: string, keep: number): Promise<Result<void, AppError>> {
-  const listed = await place.list();
+async function deleteExpiredBackups(
+  destination: Place,
+  verifiedName: string,
+  keep: number,
+): Promise<Result<void, AppError>> {
+  const listed = await destination.list();
   if (!listed.ok) return listed;
   const names = listed.value.map(({ name }) => name);
-  for (const name of expired(names, good, keep)) {
-    const removed = await place.remove(name);
+  for (const name of expired(names, verifiedName, keep)) {
+    const removed = await destination.remove(name);
     if (!removed.ok) return removed;
   }
   return ok(undefined);

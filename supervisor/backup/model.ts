@@ -1,4 +1,4 @@
-/** What making a backup works with. */
+/** Defines the dependencies, options and destinations used to create a backup. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ByteStream, Payload } from "../../lib/core/byte-stream.ts";
 import type { Paths } from "../../lib/core/paths.ts";
@@ -16,36 +16,36 @@ export interface BackupPorts {
 
 export interface BackupOrder {
   /**
-   * True: to the places of the document, and the status goes by it. Otherwise to `ASKED_FOLDER`, so that backups which somebody
-   * asks for push out none of the schedule's.
+   * If true, the backup goes to the destinations in the document and counts towards the node's backup status. If false,
+   * it goes to `ON_DEMAND_BACKUP_DIR`, so that on-demand backups never displace scheduled ones.
    */
   readonly isScheduled: boolean;
-  /** Beside those of the document. */
+  /** Public keys to encrypt the backup to, in addition to those in the document. */
   readonly recipients?: readonly string[];
 }
 
-/** On the data partition. */
+/** The directory for on-demand backups, which is on the data partition. */
 export const ASKED_FOLDER = "/var/corium/asked-backups";
 export const ASKED_KEEP = 3;
 
-/** For places on the network. */
+/** The timeout for list and delete requests to a remote backup destination. */
 export const ASK_TIMEOUT_MS = 30_000;
 
-/** Allows 20 minutes for each 256 MiB or part of it, which a link of 2 Mbit/s manages. */
+/** Allows 20 minutes for each 256 MiB or part of it, which is enough for a 2 Mbit/s link. */
 export const transferTimeoutMs = (sizeBytes: number): number =>
   Math.max(1, Math.ceil(sizeBytes / 2 ** 28)) * 20 * 60_000;
 
-/** Where backups are kept. */
+/** A location that stores backups: a local directory, an S3 bucket or another node. */
 export interface Place {
-  /** As it is shown. */
+  /** The destination's name as shown to users. */
   readonly name: string;
-  /** The other node whose backups these are. */
+  /** The node that sent these backups, if this node stores them on its behalf. */
   readonly sender?: string;
-  /** What may be a backup. */
+  /** Lists the files that may be backups. */
   list(): Promise<Result<readonly { readonly name: string; readonly sizeBytes: number }[], AppError>>;
-  /** Whole or not at all. */
+  /** Stores a backup atomically: either the whole file is stored or nothing is. */
   put(name: string, backup: Payload): Promise<Result<void, AppError>>;
-  /** `sizeBytes` is the expected size, from which the time limit follows. */
+  /** Streams a stored backup. `sizeBytes` is the expected size and determines the timeout. */
   get(name: string, sizeBytes: number): ByteStream;
   remove(name: string): Promise<Result<void, AppError>>;
 }

@@ -1,4 +1,4 @@
-/** The places where backups are kept: folders of the node, a bucket, and another node. */
+/** Implements the backup destinations: local directories, an S3 bucket and another node. */
 import { parseName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
@@ -24,30 +24,30 @@ export const askedPlace = (ports: BackupPorts, document: Document): Place => fol
 export function scheduledPlaces(ports: BackupPorts, document: Document): readonly Place[] {
   const { backup } = document;
   if (backup === undefined) return [];
-  const bucket = backup.s3 === undefined ? [] : [bucketPlace(ports, document, backup.s3)];
+  const bucket = backup.s3 === undefined ? [] : [createBucketDestination(ports, document, backup.s3)];
   const node = backup.receiver === undefined ? [] : [nodePlace(ports, backup.receiver)];
   return [folderPlace(ports, document, backup.path), ...bucket, ...node];
 }
 
-const factsOf = async ({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string) => ({
+const readDirectoryFacts = async ({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string) => ({
   folder,
   stateDir,
   declared: mountPointsOf(document),
   mounts: await findMounts(host),
 });
 
-/** What is in a folder that may hold backups; one that is not there yet is empty. */
+/** Lists the file names in a backup directory. A directory that does not exist yet counts as empty. */
 export async function namesIn(
   ports: BackupPorts,
   document: Document,
   folder: string,
 ): Promise<Result<readonly string[], AppError>> {
-  const there = judgeFolder(await factsOf(ports, document, folder));
-  const listed = there.ok ? await ports.host.files.list(folder) : there;
+  const checked = judgeFolder(await readDirectoryFacts(ports, document, folder));
+  const listed = checked.ok ? await ports.host.files.list(folder) : checked;
   return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
 }
 
-/** `sender`: the other node that it is kept for. */
+/** `sender` is set if the directory holds backups on behalf of another node. */
 export function folderPlace(ports: BackupPorts, document: Document, folder: string, sender?: string): Place {
   const { files } = ports.host;
   const names = () => namesIn(ports, document, folder);
@@ -74,11 +74,11 @@ export function folderPlace(ports: BackupPorts, document: Document, folder: stri
 export interface FolderTarget {
   readonly folder: string;
   readonly name: string;
-  /** Present for another node's backup: the space that other senders' uploads in progress may still take. */
+  /** Set only for a backup from another node: the disk space that other senders' running uploads may still use. */
   readonly reservedBytes?: number;
 }
 
-/** Reads the stream only if the backup fits, and writes all of it or nothing. */
+/** Writes a backup file atomically. The stream is read only if there is enough free space. */
 export async function writeToFolder(
   ports: BackupPorts,
   document: Document,
@@ -88,14 +88,14 @@ export async function writeToFolder(
   const { files, exec } = ports.host;
   const listed = await namesIn(ports, document, folder);
   if (!listed.ok) return listed;
-  // Only one backup is written here at a time, so each of these is what a power cut left.
-  for (const half of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${half}`);
-  const facts = await factsOf(ports, document, folder);
-  const room = judgeRoom({ ...facts, isForOther: reservedBytes !== undefined }, sizeBytes + (reservedBytes ?? 0));
-  if (!room.ok) return room;
+  // Only one backup is written to this directory at a time, so any partial file was left by a power loss.
+  for (const partial of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${partial}`);
+  const facts = await readDirectoryFacts(ports, document, folder);
+  const spaceCheck = judgeRoom({ ...facts, isForOther: reservedBytes !== undefined }, sizeBytes + (reservedBytes ?? 0));
+  if (!spaceCheck.ok) return spaceCheck;
   const path = `${folder}/${name}`;
   const written = await files.write(path, chunks, { mode: 0o600 });
-  // Drops it from the cache: it is to be read back from the disk.
+  // Drop the file from the page cache so that verification reads it from the disk.
   if (written.ok) await exec({ argv: ["dd", `if=${path}`, "iflag=nocache", "count=0"] });
   return written;
 }
@@ -103,7 +103,7 @@ export async function writeToFolder(
 const isHalfWritten = (name: string): boolean =>
   temporaryWriter(name) !== undefined && parseName(name.slice(1, name.lastIndexOf(".tar.age") + 8)) !== undefined;
 
-function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: S3): Place {
+function createBucketDestination({ host, openBucket }: BackupPorts, document: Document, s3: S3): Place {
   const prefix = s3.folder === undefined ? "" : `${s3.folder}/`;
   const open = async (): Promise<Result<Bucket, AppError>> => {
     const { secretAccessKeyFrom: source } = s3;
@@ -118,23 +118,26 @@ function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: 
     return outbound.ok ? ok(openBucket({ ...s3, secretAccessKey, ...outbound.value })) : outbound;
   };
   let opened: ReturnType<typeof open> | undefined;
-  const use = async <T>(work: (bucket: Bucket) => Promise<Result<T, AppError>>): Promise<Result<T, AppError>> => {
+  const withBucket = async <T>(
+    work: (bucket: Bucket) => Promise<Result<T, AppError>>,
+  ): Promise<Result<T, AppError>> => {
     const bucket = await (opened ??= open());
     return bucket.ok ? work(bucket.value) : bucket;
   };
   return {
     name: `s3://${s3.bucket}/${s3.folder ?? ""}`,
     async list() {
-      const listed = await use((bucket) => bucket.list(`${prefix}corium-`, ASK_TIMEOUT_MS));
+      const listed = await withBucket((bucket) => bucket.list(`${prefix}corium-`, ASK_TIMEOUT_MS));
       if (!listed.ok) return listed;
       return ok(listed.value.map(({ key, sizeBytes }) => ({ name: key.slice(prefix.length), sizeBytes })));
     },
-    put: (name, backup) => use((bucket) => bucket.put(prefix + name, backup, transferTimeoutMs(backup.sizeBytes))),
+    put: (name, backup) =>
+      withBucket((bucket) => bucket.put(prefix + name, backup, transferTimeoutMs(backup.sizeBytes))),
     async *get(name, sizeBytes) {
       const bucket = await (opened ??= open());
       if (!bucket.ok) throw new StreamError(bucket.error);
       yield* bucket.value.get(prefix + name, transferTimeoutMs(sizeBytes));
     },
-    remove: (name) => use((bucket) => bucket.remove(prefix + name, ASK_TIMEOUT_MS)),
+    remove: (name) => withBucket((bucket) => bucket.remove(prefix + name, ASK_TIMEOUT_MS)),
   };
 }

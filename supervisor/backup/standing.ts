@@ -1,4 +1,4 @@
-/** How it stands with the schedule's backups, for the status. */
+/** Reports the state of scheduled backups for the node status. */
 import { usableRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
@@ -6,24 +6,27 @@ import { BACKUP_TIMER } from "../../provision/parts/backup-timer.ts";
 import { type BackupPorts, NO_RECIPIENTS } from "./model.ts";
 import { readRecord } from "./records.ts";
 
-/** Longer than the timer's backup waits for its turn and then takes. */
-const GRACE_MS = 2 * 60 * 60_000;
+/** This grace period is longer than a scheduled backup can wait for other operations and then take to run. */
+const OVERDUE_GRACE_MS = 2 * 60 * 60_000;
 
-const inSeconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
+const stripMilliseconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
 
-/** Rejects where it can't be told when one is due. */
+/** Returns a function that reads the backup status. That function rejects if the next due time cannot be determined. */
 export function standingReader({ host, state, paths }: Pick<BackupPorts, "host" | "state" | "paths">) {
-  let known: { readonly question: string; readonly due: string | undefined } | undefined;
-  /** systemd is asked, which runs the timer; once for each backup. Undefined: never again. */
-  async function dueAfter(schedule: string, sinceMs: number): Promise<string | undefined> {
+  let cached: { readonly question: string; readonly due: string | undefined } | undefined;
+  /**
+   * Asks systemd, which runs the timer, when the next backup is due. The result is cached until the next backup.
+   * Returns undefined if the schedule never fires again.
+   */
+  async function findNextDueTime(schedule: string, sinceMs: number): Promise<string | undefined> {
     const argv = ["systemd-analyze", "calendar", `--base-time=@${Math.floor(sinceMs / 1000)}`, "--", schedule];
     const question = argv.join(" ");
-    if (known?.question === question) return known.due;
+    if (cached?.question === question) return cached.due;
     const { exitCode, stdout } = await host.exec({ argv, timeoutMs: 20_000 });
     if (exitCode !== 0) throw new Error(`${question} failed`);
     const [, day, time] = /Next elapse:[^]*?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/.exec(stdout) ?? [];
-    known = { question, due: day === undefined ? undefined : `${day}T${time}Z` };
-    return known.due;
+    cached = { question, due: day === undefined ? undefined : `${day}T${time}Z` };
+    return cached.due;
   }
 
   return async (document: Document | undefined): Promise<BackupStanding | undefined> => {
@@ -31,22 +34,22 @@ export function standingReader({ host, state, paths }: Pick<BackupPorts, "host" 
     if (document?.backup === undefined || baseline === undefined) return undefined;
     const { schedule, recipients } = document.backup;
     const { good, failed } = readRecord(state);
-    const standing = { schedule, ...(good && { good }) };
+    const status = { schedule, ...(good && { good }) };
     if (usableRecipients(recipients).length === 0) {
-      return { ...standing, problem: `${NO_RECIPIENTS.message}; ${NO_RECIPIENTS.hint}` };
+      return { ...status, problem: `${NO_RECIPIENTS.message}; ${NO_RECIPIENTS.hint}` };
     }
-    // The timer's kept file is as old as the schedule.
+    // The modification time of the persisted timer file shows when the schedule last changed.
     const timer = await host.files.stat(BACKUP_TIMER.replace("/etc", paths.keptEtc));
     const scheduledMs = (timer.ok ? timer.value?.mtimeMs : undefined) ?? baseline.atMs;
-    const due = await dueAfter(schedule, Math.max(scheduledMs, good === undefined ? 0 : Date.parse(good.at)));
-    const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + GRACE_MS;
+    const due = await findNextDueTime(schedule, Math.max(scheduledMs, good === undefined ? 0 : Date.parse(good.at)));
+    const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + OVERDUE_GRACE_MS;
     const overdue = isOverdue ? `one was due at ${due}, and none was made` : undefined;
     if (due === undefined && failed === undefined) {
-      return { ...standing, problem: "the schedule has no time to come; correct backup.schedule and apply it" };
+      return { ...status, problem: "the schedule has no time to come; correct backup.schedule and apply it" };
     }
-    const problem = failed === undefined ? overdue : `failed at ${inSeconds(failed.at)}: ${failed.reason}`;
+    const problem = failed === undefined ? overdue : `failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
     return {
-      ...standing,
+      ...status,
       ...(due && { due }),
       ...(problem && { problem: `${problem}; \`cctl backup run NODE\` makes one now` }),
     };

@@ -1,4 +1,4 @@
-/** The backups that this node keeps for others. A sender is trusted with nothing but its own folder. */
+/** Stores backups on behalf of other nodes. Each sender can access only its own directory. */
 import { tooLarge } from "../../lib/archive/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { parseName } from "../../lib/archive/names.ts";
@@ -15,21 +15,24 @@ export type StoreDocument = Document & Required<Pick<Document, "backupStore">>;
 export const hasStore = (document: Document | undefined): document is StoreDocument =>
   document?.backupStore !== undefined;
 
-/** By it no sender's name leads to a folder that has another use. */
-const PREFIX = "from-";
-/** The longest hostname fits, and so does the name of the half-written file. */
+/** This prefix ensures that a sender's name never maps to a directory that has another use. */
+const SENDER_DIR_PREFIX = "from-";
+/** This limit fits the longest hostname and leaves room for the temporary name of a partly written file. */
 const MAX_NAME_LENGTH = 128;
 
 export const senderPlace = (ports: BackupPorts, document: StoreDocument, sender: string): Place =>
-  folderPlace(ports, document, `${document.backupStore.path}/${PREFIX}${sender}`, sender);
+  folderPlace(ports, document, `${document.backupStore.path}/${SENDER_DIR_PREFIX}${sender}`, sender);
 
-/** Also of senders that the document names no more: a dead node's backups are wanted most. */
+/**
+ * Returns a destination for every sender directory, including senders that were removed from the document, because a
+ * dead node's backups are the ones most needed.
+ */
 export async function senderPlaces(ports: BackupPorts, document: StoreDocument): Promise<readonly Place[]> {
   const { path } = document.backupStore;
   const listed = await namesIn(ports, document, path);
   if (!listed.ok) return [{ ...folderPlace(ports, document, path), list: async () => listed }];
-  const folders = listed.value.filter((name) => name.startsWith(PREFIX));
-  return folders.map((name) => senderPlace(ports, document, name.slice(PREFIX.length)));
+  const directories = listed.value.filter((name) => name.startsWith(SENDER_DIR_PREFIX));
+  return directories.map((name) => senderPlace(ports, document, name.slice(SENDER_DIR_PREFIX.length)));
 }
 
 export function judgeName(name: string): Result<void, AppError> {
@@ -37,12 +40,12 @@ export function judgeName(name: string): Result<void, AppError> {
   return fail("backup-name", `wanted a name corium-HOST-CLUSTER-TIME.tar.age of at most ${MAX_NAME_LENGTH} characters`);
 }
 
-/** The senders that have a transfer in progress, each with the disk space that it will take. */
+/** Maps each sender that has a transfer in progress to the disk space reserved for it. */
 export type Transfers = Map<string, number>;
 
 export const noTransfers = (): Transfers => new Map();
 
-/** One request's way to a sender's folder. */
+/** The context of one request from a node that stores its backups here. */
 export interface Visit {
   readonly ports: BackupPorts;
   readonly document: StoreDocument;
@@ -50,48 +53,55 @@ export interface Visit {
   readonly transfers: Transfers;
 }
 
-/** The value ends the transfer. */
+/** Registers a transfer for the sender and returns a function that ends it. */
 function beginTransfer({ sender, transfers }: Visit, reservedBytes: number): Result<() => void, AppError> {
   if (transfers.has(sender)) return fail("busy", "another backup of this sender is on its way; wait for it");
   transfers.set(sender, reservedBytes);
   return ok(() => void transfers.delete(sender));
 }
 
-/** The stream is read only if the backup is accepted. */
-export async function receive(visit: Visit, name: string, backup: SizedStream): Promise<Result<void, AppError>> {
-  const { ports, document, sender, transfers } = visit;
+/** Stores a backup that another node uploads. The stream is read only if the backup is accepted. */
+export async function receive(context: Visit, name: string, backup: SizedStream): Promise<Result<void, AppError>> {
+  const { ports, document, sender, transfers } = context;
   if (backup.sizeBytes > MAX_BACKUP_BYTES) return tooLarge(backup.sizeBytes);
-  const place = senderPlace(ports, document, sender);
+  const destination = senderPlace(ports, document, sender);
   const reservedBytes = [...transfers.values()].reduce((sum, size) => sum + size, 0);
-  const end = beginTransfer(visit, backup.sizeBytes);
-  if (!end.ok) return end;
+  const endTransfer = beginTransfer(context, backup.sizeBytes);
+  if (!endTransfer.ok) return endTransfer;
   try {
-    const listed = await place.list();
+    const listed = await destination.list();
     if (!listed.ok) return listed;
     const { length } = listed.value.filter((other) => other.name !== name);
     if (length >= document.backupStore.maxPerSender) {
       const hint = `set backupStore.maxPerSender of the receiver above ${length}, and above the sender's backup.keep`;
       return fail("backup-count", `it has ${length} backups of ${sender}, and takes no more`, { hint });
     }
-    return await writeToFolder(ports, document, { folder: place.name, name, reservedBytes }, backup);
+    return await writeToFolder(ports, document, { folder: destination.name, name, reservedBytes }, backup);
   } finally {
-    end.value();
+    endTransfer.value();
   }
 }
 
-/** `over` is aborted when the response is sent or the sender is gone. */
-export async function giveBack(visit: Visit, name: string, over: AbortSignal): Promise<Result<SizedStream, AppError>> {
-  const place = senderPlace(visit.ports, visit.document, visit.sender);
-  const listed = await place.list();
+/**
+ * Streams a stored backup back to the node that sent it. `requestDone` is aborted when the response has been sent or
+ * the sender disconnects.
+ */
+export async function giveBack(
+  context: Visit,
+  name: string,
+  requestDone: AbortSignal,
+): Promise<Result<SizedStream, AppError>> {
+  const destination = senderPlace(context.ports, context.document, context.sender);
+  const listed = await destination.list();
   if (!listed.ok) return listed;
   const found = listed.value.find((each) => each.name === name);
   if (found === undefined) return fail("no-backup", "there is no backup of that name");
-  const end = beginTransfer(visit, 0);
-  if (!end.ok) return end;
+  const endTransfer = beginTransfer(context, 0);
+  if (!endTransfer.ok) return endTransfer;
   try {
-    return await startReading(place, found);
+    return await startReading(destination, found);
   } finally {
-    if (over.aborted) end.value();
-    else over.addEventListener("abort", end.value);
+    if (requestDone.aborted) endTransfer.value();
+    else requestDone.addEventListener("abort", endTransfer.value);
   }
 }

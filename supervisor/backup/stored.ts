@@ -1,4 +1,4 @@
-/** The backups that the node's places hold. */
+/** Lists and reads the backups in all of this node's backup destinations. */
 import { parseName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
 import { isLabel } from "../../config/names.ts";
@@ -11,26 +11,26 @@ import type { BackupPorts, Place } from "./model.ts";
 import { askedPlace, scheduledPlaces } from "./places.ts";
 import { hasStore, senderPlace, senderPlaces } from "./store.ts";
 
-/** Its own, the nearest first, or the one of a sender. */
-function placesOf(ports: BackupPorts, document: Document, sender?: string): readonly Place[] {
+/** Returns the node's own destinations, nearest first, or only the given sender's directory. */
+function selectDestinations(ports: BackupPorts, document: Document, sender?: string): readonly Place[] {
   if (sender === undefined) return [askedPlace(ports, document), ...scheduledPlaces(ports, document)];
   return hasStore(document) && isLabel(sender) ? [senderPlace(ports, document, sender)] : [];
 }
 
-async function lookAt(place: Place): Promise<BackupsAnswer> {
-  const listed = await place.list();
-  if (!listed.ok) return { backups: [], problems: [`${place.name}: ${inOneLine(listed.error)}`] };
-  const { sender } = place;
+async function listDestination(destination: Place): Promise<BackupsAnswer> {
+  const listed = await destination.list();
+  if (!listed.ok) return { backups: [], problems: [`${destination.name}: ${inOneLine(listed.error)}`] };
+  const { sender } = destination;
   const backups = listed.value.flatMap(({ name, sizeBytes }): StoredBackup[] => {
     const at = parseName(name)?.at;
-    return at === undefined ? [] : [{ name, at, sizeBytes, place: place.name, ...(sender && { sender }) }];
+    return at === undefined ? [] : [{ name, at, sizeBytes, place: destination.name, ...(sender && { sender }) }];
   });
   return { backups, problems: [] };
 }
 
 export async function listBackups(ports: BackupPorts, document: Document): Promise<BackupsAnswer> {
   const others = hasStore(document) ? await senderPlaces(ports, document) : [];
-  const all = await Promise.all([...placesOf(ports, document), ...others].map(lookAt));
+  const all = await Promise.all([...selectDestinations(ports, document), ...others].map(listDestination));
   return {
     backups: all.flatMap(({ backups }) => backups).toSorted((a, b) => b.at.localeCompare(a.at)),
     problems: all.flatMap(({ problems }) => problems),
@@ -38,8 +38,9 @@ export async function listBackups(ports: BackupPorts, document: Document): Promi
 }
 
 /**
- * Only what a place lists is read, so a name leads nowhere else. A sender chooses its names, so what it sent is given only to
- * those who ask for that `sender`. `error.code` is `no-backup` where every place says no.
+ * Opens a stored backup by name. Only files that a destination lists are read, so a name cannot reach any other path.
+ * Senders choose their own file names, so their backups are returned only if `sender` is given. `error.code` is
+ * `no-backup` if no destination has the file.
  */
 export async function readStored(
   ports: BackupPorts,
@@ -48,14 +49,14 @@ export async function readStored(
   sender?: string,
 ): Promise<Result<SizedStream, AppError>> {
   const details: string[] = [];
-  for (const place of placesOf(ports, document, sender)) {
-    const { backups, problems } = await lookAt(place);
+  for (const destination of selectDestinations(ports, document, sender)) {
+    const { backups, problems } = await listDestination(destination);
     details.push(...problems);
     const found = backups.find((each) => each.name === name);
     if (found === undefined) continue;
-    const read = await startReading(place, found);
+    const read = await startReading(destination, found);
     if (read.ok) return read;
-    details.push(`${place.name}: ${inOneLine(read.error)}`);
+    details.push(`${destination.name}: ${inOneLine(read.error)}`);
   }
   if (details.length > 0) return fail("backup-unread", "no place gives that backup", { details });
   return fail("no-backup", "there is no backup of that name", {

@@ -1,4 +1,7 @@
-/** Against stand-ins for md's sysfs, fstrim and smartctl. The real ones run in test/qemu/disk-care.vm.test.ts. */
+/**
+ * Tests disk health checks against fakes of md's sysfs, fstrim and smartctl. test/qemu/disk-care.vm.test.ts uses the
+ * real tools.
+ */
 import { describe, expect, test } from "bun:test";
 import { metricsOf } from "../server/metrics.ts";
 import { plain } from "../../cctl/output/printable.ts";
@@ -17,7 +20,7 @@ const uuidOf = (md: number): string => `0000000${md}:00000000:00000000:00000000`
 const data: ScrubTarget = { array: "data", uuids: [uuidOf(0)] };
 const disk = (name: string, serial = "S1") => new Map([[name, { serial, sizeBytes: 1 }]]);
 
-function rig() {
+function setUp() {
   const [host, state] = [machine(), memoryState()];
   inService(state);
   const care = { host, state, machineId: "m1", bootId: "first", signal: new AbortController().signal };
@@ -55,20 +58,20 @@ function rig() {
   };
 }
 
-describe("turns", () => {
-  test("nodes installed at one moment are spread over all days of the period", () => {
+describe("scheduling", () => {
+  test("spreads nodes installed at the same time over all days of the period", () => {
     const days = Array.from({ length: 300 }, (_, id) => dueAt(String(id), SCRUB_PERIOD_MS, 0).slice(0, 10));
     expect(new Set(days).size).toBe(28);
   });
 
-  test("a clock that was years ahead does not put the next turn off", () => {
+  test("does not postpone the next run after the clock was years ahead", () => {
     expect(dueAt("m", SCRUB_PERIOD_MS, 0, "2090-01-01T00:00:00Z")).toBe(dueAt("m", SCRUB_PERIOD_MS, 0));
   });
 });
 
 describe("scrubs", () => {
-  test("arrays were never scrubbed: ours is, a foreign one is not, and the result is shown", async () => {
-    const { host, state, care, show, end, wait, written, told, status } = rig();
+  test("scrubs the node's own array, skips a foreign one and reports the result", async () => {
+    const { host, state, care, show, end, wait, written, told, status } = setUp();
     state.owned.put({ kind: "raid", name: "data", uuid: uuidOf(0), disks: [] });
     show(0, { level: "raid5", "dev-sda/errors": 8, "dev-sda/bad_blocks": "100 8\n900 16" });
     const clock = { ...host.clock, sleep: async () => end(0, 64) };
@@ -86,9 +89,9 @@ describe("scrubs", () => {
   });
 
   test.each([{ degraded: 1 }, { resync_start: 0 }, { array_state: "readonly" }, { sync_action: "recover" }])(
-    "none begins with %j",
+    "does not start a scrub with %j",
     async (files) => {
-      const { show, begin, written } = rig();
+      const { show, begin, written } = setUp();
       show(0, files);
       await begin();
       expect(written).toEqual([]);
@@ -98,7 +101,7 @@ describe("scrubs", () => {
   test.each([{ degraded: 1 }, { sync_min: 800 }, { last_sync_action: "recover" }, { "dev-sdc/errors": 0 }])(
     "a check that ended with %j does not count as finished",
     async (files) => {
-      const { care, show, begin, last } = rig();
+      const { care, show, begin, last } = setUp();
       expect(await begin()).toBe(true);
       show(0, { sync_action: "idle", ...files });
       await tendScrubs(care, [data]);
@@ -106,8 +109,8 @@ describe("scrubs", () => {
     },
   );
 
-  test("after a reboot it goes on from its checkpoint, with what it had found", async () => {
-    const { care, show, begin, end, last, written } = rig();
+  test("resumes from the checkpoint after a reboot and keeps the mismatch count", async () => {
+    const { care, show, begin, end, last, written } = setUp();
     await begin();
     show(0, { sync_completed: "800 / 9000", mismatch_cnt: 128 });
     await tendScrubs(care, [data]);
@@ -119,8 +122,8 @@ describe("scrubs", () => {
     expect(last()?.mismatchedSectors).toBe(384);
   });
 
-  test("it gives way to the rebuild of another array, and goes on afterwards", async () => {
-    const { care, show, begin, end, written } = rig();
+  test("pauses while another array rebuilds and resumes afterwards", async () => {
+    const { care, show, begin, end, written } = setUp();
     await begin();
     show(1, { sync_action: "recover" });
     expect(await tendScrubs(care, [data])).toBe(false);
@@ -129,8 +132,8 @@ describe("scrubs", () => {
     expect(written.slice(2)).toEqual(["md0 idle", "md0 0", "md0 check"]);
   });
 
-  test("the system's parts add up, and only differences that grow are a warning", async () => {
-    const { care, begin, end, last, told } = rig();
+  test("sums mismatches over the system arrays and warns only when the count grows", async () => {
+    const { care, begin, end, last, told } = setUp();
     const system: ScrubTarget = { array: "system", uuids: [uuidOf(0), uuidOf(1)], isAssumedClean: true };
     for (const [each, warnings] of [
       [128, 0],
@@ -146,8 +149,8 @@ describe("scrubs", () => {
     }
   });
 
-  test("a check that the kernel refuses is told once", async () => {
-    const { host, care, begin, told } = rig();
+  test("reports only once that the kernel refused a check", async () => {
+    const { host, care, begin, told } = setUp();
     host.programs.set("tee", () => ({ exitCode: 1, stderr: "busy" }));
     await begin();
     await tendScrubs(care, [data]);
@@ -155,18 +158,18 @@ describe("scrubs", () => {
   });
 });
 
-test("SSDs were never trimmed: each mounted filesystem is, once a turn, and only a failure is a warning", async () => {
-  const { host, state, care, wait, told } = rig();
-  const answers = new Map([
+test("trims each mounted filesystem once per period and warns only on failure", async () => {
+  const { host, state, care, wait, told } = setUp();
+  const fstrimResults = new Map([
     ["/ssd", { stdout: "/ssd: 1 MiB (1048576 bytes) trimmed\n" }],
     ["/hdd", { exitCode: 1, stderr: "fstrim: /hdd: the discard operation is not supported\n" }],
     ["/bad", { exitCode: 1, stderr: "fstrim: /bad: FITRIM ioctl failed: Input/output error\n" }],
   ]);
   host.programs.set("findmnt", () =>
-    JSON.stringify({ filesystems: [...answers.keys()].map((target) => ({ target })) }),
+    JSON.stringify({ filesystems: [...fstrimResults.keys()].map((target) => ({ target })) }),
   );
-  host.programs.set("fstrim", ({ argv }) => answers.get(argv[2] ?? "") ?? "");
-  const points = [...answers.keys(), "/unmounted"];
+  host.programs.set("fstrim", ({ argv }) => fstrimResults.get(argv[2] ?? "") ?? "");
+  const points = [...fstrimResults.keys(), "/unmounted"];
   await tendTrims(care, points);
   wait();
   await tendTrims(care, points);
@@ -183,8 +186,8 @@ test("SSDs were never trimmed: each mounted filesystem is, once a turn, and only
 describe("SMART", () => {
   const FAILING = { exitCode: 8, stdout: '{"smart_status":{"passed":false}}' };
 
-  test("a disk announced its end unheard: told once under whatever name, and a fault until it is taken out", async () => {
-    const { host, care, told, status } = rig();
+  test("reports a failing disk once, even if its device name changes, and stays degraded until it is removed", async () => {
+    const { host, care, told, status } = setUp();
     host.programs.set("smartctl", () => FAILING);
     for (const disks of [disk("sda"), disk("vda", "other"), disk("sdb")]) await tendSmart(care, disks);
     expect(told()).toEqual(["error disk-failing"]);
@@ -195,24 +198,27 @@ describe("SMART", () => {
     expect((await status(disk("sdb", "new"))).health.verdict).toBe("healthy");
   });
 
-  test("a sleeping disk is not woken, and keeps its verdict", async () => {
-    const { host, care, status } = rig();
+  test("does not wake a sleeping disk and keeps its last health result", async () => {
+    const { host, care, status } = setUp();
     host.put("/sys/block/sda/device/vendor", "ATA     \n");
-    for (const answer of [FAILING, { exitCode: 3 }]) {
-      host.programs.set("smartctl", () => answer);
+    for (const output of [FAILING, { exitCode: 3 }]) {
+      host.programs.set("smartctl", () => output);
       await tendSmart(care, disk("sda"));
     }
     expect(host.calls.at(-1)).toEndWith("--nocheck=standby,3 --device=sat /dev/sda");
     expect((await status()).storage.care?.disks).toMatchObject([{ silence: "asleep", last: { health: "failing" } }]);
   });
 
-  test("two disks with one serial keep their own verdicts", async () => {
-    const { host, care, status } = rig();
+  test("tracks the health of two disks with the same serial separately", async () => {
+    const { host, care, status } = setUp();
     host.programs.set("smartctl", ({ argv }) =>
       argv.includes("/dev/sdb") ? FAILING : '{"smart_status":{"passed":true}}',
     );
-    const twins = new Map([...disk("sda"), ...disk("sdb")]);
-    await tendSmart(care, twins);
-    expect((await status(twins)).storage.care?.disks.map(({ last }) => last?.health)).toEqual(["passed", "failing"]);
+    const disksWithSameSerial = new Map([...disk("sda"), ...disk("sdb")]);
+    await tendSmart(care, disksWithSameSerial);
+    expect((await status(disksWithSameSerial)).storage.care?.disks.map(({ last }) => last?.health)).toEqual([
+      "passed",
+      "failing",
+    ]);
   });
 });

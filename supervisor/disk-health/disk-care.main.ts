@@ -1,4 +1,4 @@
-/** `corium disk-care`: what corium-disk-care.timer starts. Composition root. */
+/** Entry point and composition root of `corium disk-care`, which corium-disk-care.timer starts. */
 import { realHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
@@ -31,8 +31,8 @@ export const diskCareCommand: Command = async (argv, io) => {
   }
   try {
     const { machineId } = await readMachine(host);
-    const care = { host, state: opened.value, machineId, bootId: bootId.value.trim(), signal: io.signal };
-    await careForDisks(care, boot, identityReader(host));
+    const context = { host, state: opened.value, machineId, bootId: bootId.value.trim(), signal: io.signal };
+    await careForDisks(context, boot, identityReader(host));
     return 0;
   } finally {
     opened.value.close();

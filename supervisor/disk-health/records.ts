@@ -1,4 +1,6 @@
-/** What the care of disks keeps in the state database. `corium disk-care` writes it, the API reads it. */
+/**
+ * Stores scrub, trim and SMART results in the state database. `corium disk-care` writes them and the API reads them.
+ */
 import type { ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/care.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -16,14 +18,14 @@ export interface Care {
 }
 
 export interface ScrubRecord extends ScrubAnswer {
-  /** Its md devices, in the order in which they are checked. */
+  /** The UUIDs of the array's md devices, in the order in which they are scrubbed. */
   readonly uuids: readonly string[];
   readonly run?: ScrubRun;
 }
 
 export interface SmartRecord extends SmartAnswer {
   readonly identity: DiskIdentity;
-  /** What has been an event already. */
+  /** The SMART warnings that were already reported as events. */
   readonly told: readonly string[];
 }
 
@@ -40,7 +42,7 @@ export function readRecords<K extends keyof Records>({ meta }: Pick<State, "meta
   return Array.isArray(found) ? (found as Records[K][]) : [];
 }
 
-/** One transaction: a power cut neither loses an event nor has it told twice. */
+/** Writes the records and their events in one transaction, so a power loss can neither lose nor duplicate an event. */
 export function writeRecords<K extends keyof Records>(
   { host, state }: Care,
   key: K,

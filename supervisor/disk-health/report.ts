@@ -1,4 +1,4 @@
-/** The records of the care of disks as the status shows them. No disk is asked for its health here. */
+/** Builds the disk health part of the node status from stored records, without querying any disk's SMART data. */
 import type { CareAnswer, SmartAnswer } from "../../api/care.ts";
 import type { State } from "../../state/open.ts";
 import type { ReadIdentities } from "../node/disk-identities.ts";
@@ -6,7 +6,10 @@ import type { Trouble } from "../node/trouble.ts";
 import { readRecords } from "./records.ts";
 import { diskName, recordOf, tellEnd } from "./smart.ts";
 
-/** Disks that are here now, under their names of this boot. Undefined before the first run. */
+/**
+ * Reports only disks that are currently present, under their current device names. Returns undefined before the first
+ * disk health run.
+ */
 export async function reportCare(
   state: Pick<State, "meta">,
   identities: ReadIdentities,
@@ -16,7 +19,7 @@ export async function reportCare(
   const smart = readRecords(state, "smart");
   if (scrubs.length + trims.length + smart.length === 0) return undefined;
   const listed = await identities();
-  // An installed node has a disk: an empty list is one that could not be read, and must not hide a failing disk.
+  // An installed node always has a disk, so an empty list means that listing failed. That must not hide a failing disk.
   const present =
     listed.size > 0 ? listed : new Map(smart.map(({ device, identity }) => [device.replace("/dev/", ""), identity]));
   const disks = [...present.keys()].flatMap((name): SmartAnswer[] => {

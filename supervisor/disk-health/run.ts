@@ -1,4 +1,7 @@
-/** One run of the care of disks: a few seconds, or as long as a scrub takes (docs/adr/0320-disk-care.md). */
+/**
+ * Runs one round of SMART checks, trims and RAID scrubs. It takes a few seconds, or as long as a scrub runs
+ * (docs/adr/0320-disk-care.md).
+ */
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { SYSTEM_ARRAY, systemArrays } from "../../boot/mirror/report.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
@@ -12,31 +15,34 @@ import { tendTrims } from "./trim.ts";
 
 const SYSTEM_MOUNTS = ["/var", "/var/lib/corium"];
 const POLL_MS = 5_000;
-/** The timer's interval: it does not fire while a scrub keeps its service running. */
-const ROUND_MS = 3_600_000;
+/**
+ * This matches the timer's interval. The timer does not fire while a scrub keeps the service running, so the loop
+ * repeats the checks itself.
+ */
+const TIMER_INTERVAL_MS = 3_600_000;
 
 export async function careForDisks(
-  care: Care,
+  context: Care,
   boot: Pick<BootFacts, "isMirrored" | "installation">,
   identities: ReadIdentities,
 ): Promise<void> {
-  const { host, state, signal } = care;
-  const readKnown = documentReader(state);
+  const { host, state, signal } = context;
+  const readDocument = documentReader(state);
   const uuids = boot.isMirrored === true ? systemArrays(boot.installation ?? "").map(({ uuid }) => uuid) : [];
-  const system: ScrubTarget[] = uuids.length === 0 ? [] : [{ array: SYSTEM_ARRAY, uuids, isAssumedClean: true }];
+  const systemTargets: ScrubTarget[] = uuids.length === 0 ? [] : [{ array: SYSTEM_ARRAY, uuids, isAssumedClean: true }];
   let nextRoundMs = 0;
   while (!signal.aborted) {
     if (host.clock.monotonicMs() >= nextRoundMs) {
-      await tendSmart(care, await identities());
+      await tendSmart(context, await identities());
       if (signal.aborted) return;
-      const document = state.baseline.get() === undefined ? undefined : readKnown()?.document;
-      await tendTrims(care, [...SYSTEM_MOUNTS, ...(document === undefined ? [] : mountPointsOf(document))]);
-      nextRoundMs = host.clock.monotonicMs() + ROUND_MS;
+      const document = state.baseline.get() === undefined ? undefined : readDocument()?.document;
+      await tendTrims(context, [...SYSTEM_MOUNTS, ...(document === undefined ? [] : mountPointsOf(document))]);
+      nextRoundMs = host.clock.monotonicMs() + TIMER_INTERVAL_MS;
     }
-    const own = storageInUse(state).flatMap(({ kind, name, uuid }) =>
+    const dataArrays = storageInUse(state).flatMap(({ kind, name, uuid }) =>
       kind === "raid" ? [{ array: name, uuids: [uuid] }] : [],
     );
-    if (signal.aborted || !(await tendScrubs(care, [...system, ...own]))) return;
+    if (signal.aborted || !(await tendScrubs(context, [...systemTargets, ...dataArrays]))) return;
     await host.clock.sleep(POLL_MS, signal);
   }
 }

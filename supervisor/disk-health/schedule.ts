@@ -1,4 +1,7 @@
-/** When a node's turn comes. Its machine id picks one moment of each period, so nodes installed together are spread. Pure. */
+/**
+ * Computes when a node's next scrub or trim is due. The machine ID selects a fixed time in each period, so nodes
+ * installed together do not all run at once. This file is pure.
+ */
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 const DAY_MS = 86_400_000;
@@ -6,8 +9,8 @@ export const SCRUB_PERIOD_MS = 28 * DAY_MS;
 export const TRIM_PERIOD_MS = 7 * DAY_MS;
 
 /**
- * The next turn after now, or the recorded one where that is earlier: a missed turn stays due, and one that a wrong
- * clock put far into the future is brought back.
+ * Returns the next scheduled time after now, or the recorded time if that is earlier. A missed run therefore stays due,
+ * and a time that a wrong clock put far in the future is corrected.
  */
 export function dueAt(machineId: string, periodMs: number, nowMs: number, recorded?: string): string {
   const offsetMs = Number.parseInt(sha256Of(`${machineId} ${periodMs}`).slice(0, 12), 16) % periodMs;

@@ -1,4 +1,4 @@
-/** Scrubs the node's own arrays, one md device at a time, and gives way to every rebuild. */
+/** Scrubs the node's own RAID arrays one md device at a time, and pauses whenever a rebuild runs. */
 import type { ScrubResult } from "../../api/care.ts";
 import { readSyncFacts, startCheck, stopCheck } from "../../raid/scrub/control.ts";
 import { advance, NEW_RUN, paused, started, type SyncFacts } from "../../raid/scrub/progress.ts";
@@ -6,111 +6,118 @@ import { type Care, type CareEvent, readRecords, type ScrubRecord, writeRecords 
 import { dueAt, SCRUB_PERIOD_MS } from "./schedule.ts";
 
 export interface ScrubTarget extends Pick<ScrubRecord, "array" | "uuids"> {
-  /** Made with `--assume-clean`: its disks differ wherever nothing was written yet. */
+  /** The array was created with `--assume-clean`, so its disks differ wherever nothing has been written yet. */
   readonly isAssumedClean?: true;
 }
 
-/** One look and what follows from it. True while a check of ours runs. */
-export async function tendScrubs(care: Care, targets: readonly ScrubTarget[]): Promise<boolean> {
-  const { host, state, machineId, bootId } = care;
+/**
+ * Polls the arrays once and starts, pauses or completes scrubs as needed. Returns true while one of Corium's scrubs is
+ * running.
+ */
+export async function tendScrubs(context: Care, targets: readonly ScrubTarget[]): Promise<boolean> {
+  const { host, state, machineId, bootId } = context;
   const all = await readSyncFacts(host);
   const nowMs = host.clock.nowMs();
-  const factsOf = (uuid: string | undefined): SyncFacts | undefined => all.find((each) => each.uuid === uuid);
-  const before = readRecords(state, "scrubs");
+  const findSyncFacts = (uuid: string | undefined): SyncFacts | undefined => all.find((each) => each.uuid === uuid);
+  const previous = readRecords(state, "scrubs");
   const events: CareEvent[] = [];
   const records = targets.flatMap((target): ScrubRecord[] => {
     const { array, uuids } = target;
-    const known = before.find((each) => each.uuids[0] === uuids[0]);
-    const parts = uuids.flatMap((uuid) => factsOf(uuid) ?? []);
-    if (known === undefined && parts.length === 0) return [];
-    const record = { ...known, array, uuids, dueAt: dueAt(machineId, SCRUB_PERIOD_MS, nowMs, known?.dueAt) };
+    const existing = previous.find((each) => each.uuids[0] === uuids[0]);
+    const parts = uuids.flatMap((uuid) => findSyncFacts(uuid) ?? []);
+    if (existing === undefined && parts.length === 0) return [];
+    const record = { ...existing, array, uuids, dueAt: dueAt(machineId, SCRUB_PERIOD_MS, nowMs, existing?.dueAt) };
     if (record.run === undefined) return [record];
-    const run = advance(record.run, factsOf(uuids[record.run.part]), bootId);
+    const run = advance(record.run, findSyncFacts(uuids[record.run.part]), bootId);
     if (run.part < uuids.length) return [{ ...record, run }];
-    const last = resultOf(parts, run.mismatches, nowMs);
-    events.push(...tellResult(target, parts, last, record.last));
+    const last = buildScrubResult(parts, run.mismatches, nowMs);
+    events.push(...buildScrubEvents(target, parts, last, record.last));
     return [{ array, uuids, last, dueAt: dueAt(machineId, SCRUB_PERIOD_MS, nowMs) }];
   });
-  writeRecords(care, "scrubs", records, events);
+  writeRecords(context, "scrubs", records, events);
 
-  const update = (at: number, record: ScrubRecord, told: readonly CareEvent[] = []): void => {
-    records[at] = record;
-    writeRecords(care, "scrubs", records, told);
+  const update = (index: number, record: ScrubRecord, newEvents: readonly CareEvent[] = []): void => {
+    records[index] = record;
+    writeRecords(context, "scrubs", records, newEvents);
   };
-  // md lets arrays on the same disks take turns: a rebuild would wait for the end of our check.
-  const isMending =
+  // md syncs only one array at a time on shared disks, so a rebuild would have to wait for the scrub to finish.
+  const isRebuilding =
     state.replacements.open() !== undefined ||
     all.some(({ action }) => ["recover", "resync", "reshape"].includes(action));
-  for (const [at, record] of records.entries()) {
-    const facts = factsOf(record.uuids[record.run?.part ?? 0]);
+  for (const [index, record] of records.entries()) {
+    const facts = findSyncFacts(record.uuids[record.run?.part ?? 0]);
     if (record.run?.check === undefined || facts === undefined) continue;
-    if (!isMending) return true;
-    // Recorded first: a check that is stopped before its first checkpoint looks like a finished one.
-    update(at, { ...record, run: paused(record.run) });
+    if (!isRebuilding) return true;
+    // Record the pause first, because a check that is stopped before its first checkpoint looks like a finished one.
+    update(index, { ...record, run: paused(record.run) });
     await stopCheck(host, facts.device);
   }
-  if (isMending || all.some(({ action }) => action === "check" || action === "repair")) return false;
+  if (isRebuilding || all.some(({ action }) => action === "check" || action === "repair")) return false;
 
-  for (const [at, { problem, ...record }] of records.entries()) {
+  for (const [index, { problem, ...record }] of records.entries()) {
     const run = record.run ?? NEW_RUN;
-    const facts = factsOf(record.uuids[run.part]);
+    const facts = findSyncFacts(record.uuids[run.part]);
     const isDue = record.run !== undefined || Date.parse(record.dueAt) <= nowMs;
-    if (!isDue || facts === undefined || !record.uuids.every((uuid) => factsOf(uuid)?.isWhole === true)) continue;
-    const begun = await startCheck(host, facts.device, run.position);
-    if (begun.ok) {
+    if (!isDue || facts === undefined || !record.uuids.every((uuid) => findSyncFacts(uuid)?.isWhole === true)) continue;
+    const startResult = await startCheck(host, facts.device, run.position);
+    if (startResult.ok) {
       const event = {
         kind: "array-scrubbing",
         severity: "info",
         message: `array ${record.array} is being scrubbed`,
       } as const;
-      update(at, { ...record, run: started(run, facts, bootId) }, record.run === undefined ? [event] : []);
+      update(index, { ...record, run: started(run, facts, bootId) }, record.run === undefined ? [event] : []);
       return true;
     }
-    const message = `array ${record.array} could not be scrubbed: ${begun.error.message}; it is tried again every hour`;
+    const message = `array ${record.array} could not be scrubbed: ${startResult.error.message}; it is tried again every hour`;
     const event = { kind: "array-scrub-failed", severity: "warning", message } as const;
-    update(at, { ...record, problem: begun.error.message }, problem === undefined ? [event] : []);
+    update(index, { ...record, problem: startResult.error.message }, problem === undefined ? [event] : []);
   }
   return false;
 }
 
-const resultOf = (parts: readonly SyncFacts[], mismatchedSectors: number, nowMs: number): ScrubResult => ({
+const buildScrubResult = (parts: readonly SyncFacts[], mismatchedSectors: number, nowMs: number): ScrubResult => ({
   at: new Date(nowMs).toISOString(),
   mismatchedSectors,
   correctedSectors: parts.reduce((sum, { corrected }) => sum + corrected, 0),
   unreadableSectors: parts.reduce((sum, { unreadable }) => sum + unreadable, 0),
 });
 
-function tellResult(
+function buildScrubEvents(
   { array, isAssumedClean }: ScrubTarget,
   parts: readonly SyncFacts[],
   { mismatchedSectors: mismatched, correctedSectors: corrected, unreadableSectors: unreadable }: ScrubResult,
-  before: ScrubResult | undefined,
+  previous: ScrubResult | undefined,
 ): readonly CareEvent[] {
   const counts = `${mismatched} mismatched, ${unreadable} unreadable, ${corrected} corrected sectors`;
   const events: CareEvent[] = [
     { kind: "array-scrubbed", severity: "info", message: `array ${array} is scrubbed: ${counts}` },
   ];
-  const tell = (kind: string, severity: CareEvent["severity"], text: string): void =>
+  const addEvent = (kind: string, severity: CareEvent["severity"], text: string): void =>
     void events.push({
       kind,
       severity,
       message: `array ${array}: ${text}; \`cctl status\` shows the health of its disks`,
     });
-  // md(4), SCRUBBING AND MISMATCHES: copies of a mirror may differ harmlessly, parity may not.
+  // The copies in a mirror may differ harmlessly, but a parity mismatch is damage. See md(4), SCRUBBING AND MISMATCHES.
   const hasParity = parts.some(({ level }) => /^raid[456]$/.test(level));
-  const expected = before?.mismatchedSectors ?? (isAssumedClean ? mismatched : 0);
+  const expected = previous?.mismatchedSectors ?? (isAssumedClean ? mismatched : 0);
   if (hasParity && mismatched > 0)
-    tell(
+    addEvent(
       "array-mismatch",
       "error",
       `parity and data differ in ${mismatched} sectors, so compare its files with a backup`,
     );
   else if (mismatched > expected)
-    tell("array-mismatch", "warning", `its copies differ in ${mismatched} sectors, which may be free space or damage`);
-  if (unreadable > 0) tell("array-unreadable", "error", `${unreadable} sectors of its members can't be read`);
-  const newlyCorrected = corrected - (before?.correctedSectors ?? 0);
+    addEvent(
+      "array-mismatch",
+      "warning",
+      `its copies differ in ${mismatched} sectors, which may be free space or damage`,
+    );
+  if (unreadable > 0) addEvent("array-unreadable", "error", `${unreadable} sectors of its members can't be read`);
+  const newlyCorrected = corrected - (previous?.correctedSectors ?? 0);
   if (newlyCorrected > 0)
-    tell(
+    addEvent(
       "array-unreadable",
       "warning",
       `${newlyCorrected} sectors could not be read and were rewritten from other members`,

@@ -1,4 +1,7 @@
-/** What a first boot needs of the world; the composition root fills it with the real things, tests with others. */
+/**
+ * Defines the dependencies of first boot. The composition root provides the real implementations and tests provide
+ * fakes.
+ */
 import type { FoundSource, Source } from "../../config/source.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { DiskUse, Inventory } from "../../lib/core/disk.ts";
@@ -22,12 +25,15 @@ export interface BootstrapServices {
   readonly paths: Paths;
   readonly version: string;
   readonly boot: BootFacts;
-  /** `/proc/cmdline`. */
+  /** The kernel command line, from `/proc/cmdline`. */
   readonly cmdline: string;
   readonly reporter: Reporter;
   readonly findDocument: () => Promise<Source>;
   readonly readInventory: () => Promise<Result<Inventory, AppError>>;
-  /** The look before each step that destroys. Default: the whole inventory, which says the same at more cost. */
+  /**
+   * Checks which disks are in use before each destructive step. Defaults to reading the full inventory, which gives the
+   * same result but is slower.
+   */
   readonly readDiskUse?: () => Promise<Result<DiskUse, AppError>>;
   readonly executors: (ports: NodePorts) => Executors<Exclude<ProvisionStep, RestoreStep>>;
   readonly installExecutors: (carryOver: CarryOver) => Executors<InstallStep>;

@@ -1,4 +1,7 @@
-/** A first boot with an encrypted volume whose passphrase is fetched: where the secret goes, and where it does not. */
+/**
+ * Tests a first boot with an encrypted volume whose passphrase is fetched from a source, and checks where the secret is
+ * and is not stored.
+ */
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
@@ -22,7 +25,7 @@ luks:
     filesystem: none
 `;
 
-function machine(text = document): { of: World; luks: FakeLuks; given: BootstrapServices } {
+function setUpMachine(text = document): { of: World; luks: FakeLuks; given: BootstrapServices } {
   const luks = fakeLuks({ "/dev/vdb": { serial: "A" } });
   const of = world(text, { "/media/key/vault": `${PASSPHRASE}\n`, "/dev/vdb": "" });
   for (const [name, program] of Object.entries(luks.programs)) of.host.programs.set(name, program);
@@ -49,13 +52,13 @@ function machine(text = document): { of: World; luks: FakeLuks; given: Bootstrap
   return { of, luks, given };
 }
 
-test("the passphrase is in the key file, and in nothing that is recorded, shown or called", async () => {
-  const { of, luks, given } = machine();
+test("stores the passphrase in the key file and never in records, events or command lines", async () => {
+  const { of, luks, given } = setUpMachine();
   expect(await bootstrap(given)).toBe(0);
   expect(luks.open.get("corium-luks-vault")).toBe("/dev/vdb");
   expect(of.host.text("/var/lib/corium/luks/vault.key")).toBe(PASSPHRASE);
   expect(of.state.owned.list()).toMatchObject([{ kind: "luks", name: "vault", disks: [{ serial: "A" }] }]);
-  const told = JSON.stringify([
+  const recorded = JSON.stringify([
     of.state.journal.intents(),
     of.state.operations.list(),
     of.state.events.last(),
@@ -63,15 +66,15 @@ test("the passphrase is in the key file, and in nothing that is recorded, shown 
     of.state.baseline.get(),
     of.host.calls,
   ]);
-  expect(told).not.toContain("horse");
+  expect(recorded).not.toContain("horse");
   const others = of.host.paths("/").filter((path) => of.host.text(path)?.includes("horse") === true);
   expect(others.filter((path) => path.startsWith("/etc") || path.startsWith("/var"))).toEqual([
     "/var/lib/corium/luks/vault.key",
   ]);
 });
 
-test("the source gave it once only: after a failure the kept one is good", async () => {
-  const { of, luks, given } = machine();
+test("reuses the stored passphrase after a failure when the source no longer provides it", async () => {
+  const { of, luks, given } = setUpMachine();
   const unit = of.host.unitTable.get("systemd-cryptsetup@corium\\x2dluks\\x2dvault.service");
   const { onStart } = unit ?? {};
   Object.assign(unit ?? {}, { onStart: () => ({ ok: false, error: { code: "unit-failed", message: "not now" } }) });

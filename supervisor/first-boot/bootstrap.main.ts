@@ -1,6 +1,7 @@
 /**
- * `corium bootstrap [--dry-run] [--config FILE] [--state-dir DIR]`: first boot from disk, installation from a live
- * system. A dry run prints plan, programs and files, resolves no secret and changes nothing.
+ * Entry point of `corium bootstrap [--dry-run] [--config FILE] [--state-dir DIR]`. It runs first boot when booted from
+ * disk, and installation when booted from live media. A dry run prints the plan, commands and files, resolves no
+ * secrets and changes nothing.
  */
 import { parseArgs } from "node:util";
 import type { Source } from "../../config/source.ts";
@@ -38,13 +39,13 @@ export const bootstrapCommand: Command = async (argv, io) => {
     return 2;
   }
   const paths = nodePaths(options.stateDir, options.runDir);
-  const plain = realHost();
-  const boot = await readBootFacts(plain, paths);
-  // Only what boots from disk keeps a part of /etc.
-  const host = boot.mode === "disk" ? realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } }) : plain;
+  const baseHost = realHost();
+  const boot = await readBootFacts(baseHost, paths);
+  // Only a system booted from disk persists part of /etc.
+  const host = boot.mode === "disk" ? realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } }) : baseHost;
   const log = (line: string): void => io.err(`${line}\n`);
   const reporter = createReporter(host.files, paths.runDir, boot.mode === "live" ? "install" : "bootstrap", log);
-  const compose = async (state: State, find: () => Promise<Source>): Promise<BootstrapServices> => ({
+  const createServices = async (state: State, find: () => Promise<Source>): Promise<BootstrapServices> => ({
     host,
     state,
     paths,
@@ -64,19 +65,22 @@ export const bootstrapCommand: Command = async (argv, io) => {
     installExecutors: (handover) => ({ ...installExecutors(handover, imageBootFiles, boot), ...diskExecutors }),
     signal: io.signal,
   });
-  // A dry run by hand may go on beside the service.
+  // A manual dry run uses its own directory because it may run at the same time as the service.
   const folder = `${paths.runDir}/seed/${options.isDry ? "dry-run" : "bootstrap"}`;
   const readSeeds = seedReader(host, { boot, folder });
   const find = async (): Promise<Source> =>
     findDocument(host, { paths, boot, cmdline: await readCmdline(host), readSeeds });
   if (options.isDry) {
     const { config } = options;
-    // A machine that never was a node has no database, and a dry run makes none.
+    // A machine that has never been a node has no database, and a dry run must not create one.
     const existing = await host.files.stat(paths.database);
     const state =
       existing.ok && existing.value !== null ? openState(paths) : { ok: true as const, value: memoryState() };
-    if (!state.ok) return complain(io, formatError(state.error));
-    const services = await compose(state.value, config === undefined ? find : () => readGiven(host, config));
+    if (!state.ok) return reportError(io, formatError(state.error));
+    const services = await createServices(
+      state.value,
+      config === undefined ? find : () => readDocumentFile(host, config),
+    );
     return dryRun(services, io);
   }
   const state = openState(paths);
@@ -86,7 +90,7 @@ export const bootstrapCommand: Command = async (argv, io) => {
     return 1;
   }
   try {
-    return await bootstrap(await compose(state.value, find));
+    return await bootstrap(await createServices(state.value, find));
   } finally {
     state.value.close();
   }
@@ -112,7 +116,7 @@ function readOptions(argv: readonly string[]): Options | undefined {
     });
     const { config, "state-dir": stateDir, "run-dir": runDir } = values;
     const isDry = values["dry-run"] === true;
-    // A node acts on its own sources only; what is given by hand can merely be looked at.
+    // A node applies only documents from its own sources, so --config is allowed only in a dry run.
     if (config !== undefined && !isDry) return undefined;
     return {
       isDry,
@@ -125,7 +129,10 @@ function readOptions(argv: readonly string[]): Options | undefined {
   }
 }
 
-/** Without the file this is no Corium system, or one whose initramfs failed: then nothing is installed. */
+/**
+ * Reads the boot facts that the initramfs wrote. If the file is missing, this is not a Corium system or its initramfs
+ * failed, so disk mode is assumed and nothing is installed.
+ */
 export async function readBootFacts(host: Host, paths: Paths): Promise<BootFacts> {
   const text = await host.files.readText(paths.bootFacts);
   if (!text.ok) return { mode: "disk" };
@@ -141,14 +148,14 @@ async function readCmdline(host: Host): Promise<string> {
   return text.ok ? text.value.trim() : "";
 }
 
-async function readGiven(host: Host, path: string): Promise<Source> {
+async function readDocumentFile(host: Host, path: string): Promise<Source> {
   const text = await host.files.readText(path, { maxBytes: 2_097_152 });
   if (!text.ok) return { kind: "failed", error: text.error, retryable: false, notes: [] };
   const sha256 = sha256Of(text.value);
   return { kind: "found", text: text.value, origin: path, sha256, pinned: false, notes: [] };
 }
 
-function complain(io: CommandIo, text: string): number {
+function reportError(io: CommandIo, text: string): number {
   io.err(`corium: ${text}\n`);
   return 1;
 }

@@ -1,4 +1,4 @@
-/** First boot: from a document to a node in service, or to an installed disk. */
+/** Runs first boot, which turns a document into a running node or, on a live system, into an installed disk. */
 import { joiningHandover } from "../../apply/handover/joining.ts";
 import type { Document, LuksSpec } from "../../config/document.ts";
 import type { SecretField } from "../../config/secrets.ts";
@@ -59,11 +59,17 @@ import { refuseLostBackup, restoreExecutors } from "../restore/datastore/first-b
 import { readRestored, type Restored } from "../../state/restored.ts";
 import type { Run } from "../../state/runner.ts";
 
-/** The exit status; a failure was shown on console and API. */
+/**
+ * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
+ * the console and through the API.
+ */
 export async function bootstrap(services: BootstrapServices): Promise<number> {
   if (services.boot.mode !== "live") return concluded(services, await bootstrapFromDisk(services));
-  const asked = parseCmdline(services.cmdline).findLast(({ name }) => name === "corium.renew");
-  return concluded(services, await (asked ? renewFromLive(services, asked.value ?? "") : installFromLive(services)));
+  const renewArgument = parseCmdline(services.cmdline).findLast(({ name }) => name === "corium.renew");
+  return concluded(
+    services,
+    await (renewArgument ? renewFromLive(services, renewArgument.value ?? "") : installFromLive(services)),
+  );
 }
 
 async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> {
@@ -75,10 +81,11 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> 
     reporter.say({ state: "done" });
     return { ok: true };
   }
-  await healTable(services);
-  const judged = (await isHeld(services)) ? await judgeKeptLinks(networkPorts(services)) : undefined;
-  if (judged?.ok === false) reporter.warn(judged.error.message);
-  // Asked again: that takes minutes where a link is down, and a document may have come meanwhile.
+  await completeInterruptedInstall(services);
+  const linkCheck = (await isHeld(services)) ? await judgeKeptLinks(networkPorts(services)) : undefined;
+  if (linkCheck?.ok === false) reporter.warn(linkCheck.error.message);
+  // Check the hold again, because verifying the network takes minutes if a link is down and a document may have arrived
+  // in that time.
   if (await isHeld(services)) {
     reporter.say({ state: "idle", message: HELD });
     return { ok: true };
@@ -104,18 +111,18 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> 
   return { ok: true };
 }
 
-async function healTable({ host, boot, state, reporter }: BootstrapServices): Promise<void> {
-  for (const partition of await statePartitions(host, boot)) {
-    const healed = await finishTable(host, partition, () => completeEnv(host, boot));
-    if (!healed.ok) reporter.warn(`the installation could not be completed: ${healed.error.message}`);
-    else if (healed.value) {
+async function completeInterruptedInstall({ host, boot, state, reporter }: BootstrapServices): Promise<void> {
+  for (const partition of await listStatePartitions(host, boot)) {
+    const completed = await finishTable(host, partition, () => completeEnv(host, boot));
+    if (!completed.ok) reporter.warn(`the installation could not be completed: ${completed.error.message}`);
+    else if (completed.value) {
       const message = "the installation was completed: power was lost in its last act";
       state.events.add({ atMs: host.clock.nowMs(), kind: "install-completed", severity: "info", message });
     }
   }
 }
 
-async function statePartitions(host: BootstrapServices["host"], boot: BootFacts): Promise<readonly string[]> {
+async function listStatePartitions(host: BootstrapServices["host"], boot: BootFacts): Promise<readonly string[]> {
   if (boot.partUuids === undefined) return [];
   if (boot.isMirrored !== true) return [`/dev/disk/by-partuuid/${boot.partUuids.state}`];
   const mirror = await readMirror(host, boot.installation ?? "");
@@ -132,16 +139,16 @@ async function provision(
   const hasBackup = await refuseLostBackup(services);
   if (!hasBackup.ok) return hasBackup;
   const secrets = secretFields(document);
-  // The join step finds out again what the cluster of this document has handed over.
-  if (!hasK0sRecord(services) && state.handover.done() !== undefined) state.handover.forget();
+  // Forget any recorded CNI handover. The join step asks this document's cluster for it again.
+  if (!hasStartedK0sInstall(services) && state.handover.done() !== undefined) state.handover.forget();
   const planned = await inspectAndPlan(services, document, found.sha256, secrets);
   if (!planned.ok) return planned;
   const { plan, k0sVersion } = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
   if (hasErrors(plan.findings)) return { ok: false, error: refusedBy(plan.findings, setsNetwork(document)) };
   const storedAtMs = rememberDocument(services, found);
-  const known = inlineSecrets(secrets);
-  const ports = nodePorts(services, document, secrets, known, k0sVersion);
+  const resolvedSecrets = inlineSecrets(secrets);
+  const ports = createNodePorts(services, document, secrets, resolvedSecrets, k0sVersion);
   const owned = [...plan.owned];
   const lossSinceMs = ownLossSinceMs(state);
   const storage = new Set(plan.steps.filter(({ kind }) => /^(disk|raid|luks):/.test(kind)).map(({ id }) => id));
@@ -149,13 +156,13 @@ async function provision(
     run,
     steps: plan.steps,
     executors: { ...services.executors(ports), ...restoreExecutors(services, ports.warn) },
-    secrets: known,
+    secrets: resolvedSecrets,
     isSuperseded: (intent) =>
       isSuperseded(intent, storedAtMs) || (lossSinceMs !== undefined && intent.openedAtMs < lossSinceMs),
     onStep: (step, stepState) => {
       if (stepState !== "done" && stepState !== "skipped") return;
       storage.delete(step.id);
-      // Ours from the moment that all of it is there: adopted from now on, whatever wipe says.
+      // Record the storage as owned once all of it exists. From then on it is reused, even if the document says `wipe`.
       if (storage.size > 0) return;
       for (const each of owned.splice(0)) state.owned.put(each);
       spendConsent(state, host.clock.nowMs());
@@ -176,7 +183,7 @@ export async function inspectAndPlan(
   document: Document,
   documentSha256: string,
   secrets: readonly SecretField[],
-  more: { readonly isDry?: boolean; readonly restored?: Restored } = {},
+  options: { readonly isDry?: boolean; readonly restored?: Restored } = {},
 ): Promise<Result<{ readonly plan: BootstrapPlan; readonly k0sVersion: string }, AppError>> {
   const { host, state, paths } = services;
   const facts = await readFacts(host);
@@ -189,22 +196,22 @@ export async function inspectAndPlan(
     document.luks.length === 0
       ? undefined
       : await readVolumeFacts(host, document, records, (spec) =>
-          passphraseNow(host, document, spec, secrets, more.isDry),
+          resolvePassphraseWithoutWaiting(host, document, spec, secrets, options.isDry),
         );
   if (volumes?.ok === false) return volumes;
-  const hasRecord = hasK0sRecord(services);
-  const restored = more.restored ?? readRestored(state.meta);
+  const hasRecord = hasStartedK0sInstall(services);
+  const restored = options.restored ?? readRestored(state.meta);
   const plan = planBootstrap({
     document,
     documentSha256,
-    facts: more.isDry === true ? { ...facts.value, ...foreseeNetwork(document, facts.value) } : facts.value,
+    facts: options.isDry === true ? { ...facts.value, ...foreseeNetwork(document, facts.value) } : facts.value,
     probes: await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord),
     ...records,
     replaced: state.replacements.done(),
     ...(volumes === undefined ? {} : { volumes: volumes.value }),
     hidden: await readHidden(host, document),
     written: await readWritten(host),
-    earlier: await readEarlier(services, document, facts.value),
+    earlier: await findEarlierDocumentLeftovers(services, document, facts.value),
     secrets: namedSecrets(secrets),
     hasK0sRecord: hasRecord,
     handedOver: hasRecord ? state.handover.done()?.stack : undefined,
@@ -216,8 +223,11 @@ export async function inspectAndPlan(
   return ok({ plan, k0sVersion: facts.value.k0sVersion ?? "" });
 }
 
-/** What the documents given to this node before it was in service may have left: any may have got as far as its files. */
-async function readEarlier(
+/**
+ * Finds files that earlier documents may have left before the node entered service. Any of those attempts may have got
+ * as far as writing its files.
+ */
+async function findEarlierDocumentLeftovers(
   { host, state }: Pick<BootstrapServices, "host" | "state">,
   document: Document,
   facts: MachineFacts,
@@ -230,8 +240,8 @@ async function readEarlier(
   return findEarlier(host, earlierThan(documents, { document, hostname, machineId, addresses }));
 }
 
-/** What can be had of a passphrase without waiting; a dry run asks nobody. */
-async function passphraseNow(
+/** Returns a volume's passphrase if it is available without waiting. A dry run never fetches it from its source. */
+async function resolvePassphraseWithoutWaiting(
   host: Host,
   document: Document,
   { name }: LuksSpec,
@@ -243,14 +253,18 @@ async function passphraseNow(
   );
   if (field?.source === undefined || isDry) return field?.inline;
   const { waitFor: _, ...source } = field.source;
-  const got = await resolveSecrets(host, [{ path: field.path, source }], { report: () => undefined, document });
-  return got.ok ? got.value.get(field.path) : undefined;
+  const resolved = await resolveSecrets(host, [{ path: field.path, source }], { report: () => undefined, document });
+  return resolved.ok ? resolved.value.get(field.path) : undefined;
 }
 
-/** Did an earlier attempt begin with k0s? Each step is recorded before it runs. */
-const hasK0sRecord = ({ state }: Pick<BootstrapServices, "state">): boolean => state.operations.hasBegun("k0s:install");
+/**
+ * Returns true if an earlier attempt started to install k0s. This is reliable because each step is recorded before it
+ * runs.
+ */
+const hasStartedK0sInstall = ({ state }: Pick<BootstrapServices, "state">): boolean =>
+  state.operations.hasBegun("k0s:install");
 
-function nodePorts(
+function createNodePorts(
   services: BootstrapServices,
   document: Document,
   documentSecrets: readonly SecretField[],
@@ -260,7 +274,8 @@ function nodePorts(
   const { host, state, reporter } = services;
   return {
     clockFloor: async () => ({ imageMs: await readImageTime(host), lastSeenMs: state.meta.timeFloorMs() }),
-    // One that nobody confirmed may be years ahead, and every certificate would have ended for this node.
+    // Only a confirmed clock raises the time floor. An unconfirmed clock may be years ahead, which would make every
+    // certificate look expired to this node.
     clockConfirmed: () => state.meta.raiseTimeFloor(host.clock.nowMs()),
     warn: (message) => {
       reporter.warn(message);
@@ -290,10 +305,11 @@ function nodePorts(
         const atMs = host.clock.nowMs();
         const { hostname, machineId, addresses } = step;
         const isHandedOver = state.handover.done() !== undefined;
-        const made = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
-        // From here on its absence from the cluster is told; that of a node which has not registered yet is none.
+        const baselineFields = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
+        // From now on the node reports if it disappears from the cluster. A node that has not registered yet does not
+        // count as missing.
         state.meta.set("node-seen", "no");
-        state.baseline.set(newBaseline({ hostname, machineId, addresses, ...made }));
+        state.baseline.set(newBaseline({ hostname, machineId, addresses, ...baselineFields }));
         return ok(undefined);
       },
     },
@@ -301,7 +317,10 @@ function nodePorts(
   };
 }
 
-/** What the source says now is preferred; but it may give a secret once only. */
+/**
+ * Adds the stored copy of a secret as a fallback. The source's current value is preferred, but a source may provide a
+ * secret only once.
+ */
 function withFallback(
   secret: NamedSecret,
   { state, host }: Pick<BootstrapServices, "state" | "host">,

@@ -1,4 +1,6 @@
-/** What the live system knows and the installed one must know: document, claim, identity, history. */
+/**
+ * Copies the live system's state to the installed disk: the document, the claim, the node's identity and its history.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -12,13 +14,16 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 
 export interface CarryOverInput {
   readonly host: Host;
-  /** The state folder of the live system. */
+  /** The live system's state directory. */
   readonly stateDir: string;
-  /** A consistent copy of the live database. */
+  /** Writes a consistent snapshot of the live database to `path`. */
   readonly snapshotTo: (path: string) => void;
-  /** Becomes source 1 on the disk, wherever it came from. */
+  /**
+   * The document is written to the disk as /etc/corium/config.yaml, the first document source, regardless of where it
+   * came from.
+   */
   readonly documentText: string;
-  /** The installation's operation, which the copy records as succeeded. */
+  /** The ID of the install operation, which is marked as succeeded in the copied database. */
   readonly operation: string;
 }
 
@@ -33,18 +38,21 @@ export function createCarryOver({ host, stateDir, snapshotTo, documentText, oper
       ["mkdir", "-p", parent],
       ["cp", "-a", "-T", from, to],
     ]) {
-      const ran = await host.exec({ argv, timeoutMs: 60_000 });
-      if (ran.exitCode !== 0) return fail("carry-over", `${argv[0]} failed: ${ran.stderr.trim()}`);
+      const result = await host.exec({ argv, timeoutMs: 60_000 });
+      if (result.exitCode !== 0) return fail("carry-over", `${argv[0]} failed: ${result.stderr.trim()}`);
     }
     return ok(undefined);
   }
 
-  /** The copy of the database is the disk's: it is installed there, whatever happens to this system. */
+  /**
+   * Copies the database and updates the copy to show a finished installation, regardless of what then happens to the
+   * live system.
+   */
   async function copyDatabase(root: string, installation: string): Promise<Result<void, AppError>> {
     const path = `${root}/corium.db`;
     for (const suffix of ["", "-wal", "-shm"]) {
-      const gone = await files.remove(`${path}${suffix}`);
-      if (!gone.ok) return gone;
+      const removed = await files.remove(`${path}${suffix}`);
+      if (!removed.ok) return removed;
     }
     snapshotTo(path);
     const opened = openState({ database: path, marker: `${root}/bootstrapped` });
@@ -54,7 +62,7 @@ export function createCarryOver({ host, stateDir, snapshotTo, documentText, oper
       const atMs = host.clock.nowMs();
       copy.meta.set("installation", installation);
       copy.meta.raiseTimeFloor(atMs);
-      // In a copy the operation belongs to no process; here its last steps are as good as done.
+      // No process owns the install operation in the copy, so finish it here. Its remaining steps count as done.
       const inCopy = { host, state: copy };
       for (const { id } of cutOff(copy))
         if (id !== operation) runOf(inCopy, id).end({ phase: "cancelled", failureReason: "the live system was left" });
@@ -73,14 +81,15 @@ export function createCarryOver({ host, stateDir, snapshotTo, documentText, oper
       return ok(document.ok && sha256Of(document.value) === step.documentSha256);
     },
     async copy(root, step) {
-      const gone = await files.remove(`${root}/installation`);
-      if (!gone.ok) return gone;
+      const removed = await files.remove(`${root}/installation`);
+      if (!removed.ok) return removed;
       const trees = [
-        // Tokens and keys that the document names may lie beside it.
+        // Tokens and keys that the document refers to may be stored next to it.
         ["/etc/corium", `${root}/etc/corium`],
         ["/etc/machine-id", `${root}/etc/machine-id`],
         [`${stateDir}/api`, `${root}/api`],
-        // With the board on record, copies of a disk that never booted each make a machine-id of their own.
+        // Recording the hardware identity lets each clone of a never-booted disk detect the new machine and generate
+        // its own machine-id.
         [nodePaths(stateDir).board, nodePaths(root).board],
       ] as const;
       for (const [from, to] of trees) {

@@ -1,4 +1,6 @@
-/** What a first boot or an installation would do here, printed. Looks at the machine, changes nothing. */
+/**
+ * Prints what a first boot or an installation would do on this machine. It inspects the machine and changes nothing.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -21,10 +23,10 @@ import { warningLine } from "../node/bootstrap-status.ts";
 export async function dryRun(services: BootstrapServices, io: CommandIo): Promise<number> {
   const source = await services.findDocument();
   for (const note of source.notes) io.err(`warning: ${note}\n`);
-  if (source.kind === "failed") return complain(io, source.error);
+  if (source.kind === "failed") return reportError(io, source.error);
   if (source.kind === "none") {
     io.out("no document: this node would wait to be claimed and given one\n");
-    for (const place of source.looked ?? []) io.out(`  ${place}\n`);
+    for (const location of source.looked ?? []) io.out(`  ${location}\n`);
     return 0;
   }
   const quiet = {
@@ -32,14 +34,14 @@ export async function dryRun(services: BootstrapServices, io: CommandIo): Promis
     reporter: { ...services.reporter, warn: (text: string) => io.err(`${warningLine(text)}\n`) },
   };
   const obtained = readDocument(quiet, source);
-  if (!obtained.ok) return complain(io, obtained.error);
+  if (!obtained.ok) return reportError(io, obtained.error);
   io.out(`document: ${source.origin} (sha256 ${source.sha256})\n`);
   return services.boot.mode === "live"
-    ? dryInstall(services, obtained.value, io)
-    : dryBootstrap(services, obtained.value, io);
+    ? printInstallPlan(services, obtained.value, io)
+    : printFirstBootPlan(services, obtained.value, io);
 }
 
-async function dryBootstrap(
+async function printFirstBootPlan(
   services: BootstrapServices,
   { document, found }: Obtained,
   io: CommandIo,
@@ -47,9 +49,9 @@ async function dryBootstrap(
   const obstacle = obstacleOf(services, { document, found });
   if (obstacle !== undefined) io.out(`first: ${obstacle}\n`);
   const planned = await inspectAndPlan(services, document, found.sha256, secretFields(document), { isDry: true });
-  if (!planned.ok) return complain(io, planned.error);
+  if (!planned.ok) return reportError(io, planned.error);
   const { plan } = planned.value;
-  // Never run: only the programs are asked for.
+  // These executors are never run. They are only asked for their command lines.
   const executors = services.executors({
     clockFloor: async () => ({ imageMs: 0 }),
     clockConfirmed: () => undefined,
@@ -64,23 +66,23 @@ async function dryBootstrap(
     handover: { record: () => undefined, setStackAside: async () => ok(undefined), isSetAside: () => false },
   });
   const all = { ...executors, ...restoreExecutors(services, () => undefined) };
-  return print(io, plan.findings, plan.steps, (step) => executorOf(all, step).argv(step), plan.rendered.files);
+  return printPlan(io, plan.findings, plan.steps, (step) => executorOf(all, step).argv(step), plan.rendered.files);
 }
 
-async function dryInstall(services: BootstrapServices, obtained: Obtained, io: CommandIo): Promise<number> {
+async function printInstallPlan(services: BootstrapServices, obtained: Obtained, io: CommandIo): Promise<number> {
   if (obtained.document.install === undefined) {
     io.out("the document has no install; a live system never becomes a node\n");
     return 0;
   }
   const planned = await inspectAndPlanInstall(services, obtained);
-  if (!planned.ok) return complain(io, planned.error);
-  const never = async () => ok(true);
-  const executors = services.installExecutors({ isComplete: never, copy: async () => ok(undefined) });
+  if (!planned.ok) return reportError(io, planned.error);
+  const alwaysComplete = async () => ok(true);
+  const executors = services.installExecutors({ isComplete: alwaysComplete, copy: async () => ok(undefined) });
   const { findings, steps } = planned.value;
-  return print(io, findings, steps, (step) => executorOf(executors, step).argv(step), []);
+  return printPlan(io, findings, steps, (step) => executorOf(executors, step).argv(step), []);
 }
 
-function print<S extends StepBase>(
+function printPlan<S extends StepBase>(
   io: CommandIo,
   findings: readonly Finding[],
   steps: readonly S[],
@@ -97,7 +99,7 @@ function print<S extends StepBase>(
   return 0;
 }
 
-function complain(io: CommandIo, error: AppError): number {
+function reportError(io: CommandIo, error: AppError): number {
   io.err(`corium: ${formatError(error)}\n`);
   return 1;
 }

@@ -1,4 +1,4 @@
-/** A founder asks cluster.endpoint before it founds. */
+/** Tests that the first controller probes cluster.endpoint before it creates a new cluster. */
 import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -8,33 +8,38 @@ import { bootstrap, inspectAndPlan } from "./bootstrap.ts";
 
 const founder = (endpoint: string): string =>
   `${plain.replace("single", "controller")}cluster: { name: c, endpoint: "${endpoint}" }\n`;
-const answer = (status: number, body: string) => ok({ status, body: Buffer.from(body), url: "" });
+const response = (status: number, body: string) => ok({ status, body: Buffer.from(body), url: "" });
 
 test.each([
   ["k8s.example.net", "", "https://k8s.example.net:6443"],
   ["2001:db8::9", "", "https://[2001:db8::9]:6443"],
   ["192.0.2.9", "k0s: { patch: { spec: { api: { port: 8443 } } } }\n", "https://192.0.2.9:8443"],
-])("without ha a controller founded a second cluster beside the one at %s", async (endpoint, more, server) => {
-  const of = world(founder(endpoint) + more);
-  of.host.setHttp(async ({ url }) =>
-    url === `${server}/version` ? answer(401, '{\n  "kind": "Status",\n  "code": 401\n}') : fail("refused", "no"),
-  );
-  expect(await bootstrap(services(of))).toBe(1);
-  expect(statusOf(of)?.error?.join("\n")).toContain(`cluster.endpoint: this cluster exists already: ${server} answers`);
-  expect([of.destroyed, of.members.size, of.host.text("/etc/k0s/k0s.yaml")]).toEqual([[], 0, undefined]);
-});
+])(
+  "refuses to create a second cluster when one responds at %s, even without ha",
+  async (endpoint, extraYaml, server) => {
+    const node = world(founder(endpoint) + extraYaml);
+    node.host.setHttp(async ({ url }) =>
+      url === `${server}/version` ? response(401, '{\n  "kind": "Status",\n  "code": 401\n}') : fail("refused", "no"),
+    );
+    expect(await bootstrap(services(node))).toBe(1);
+    expect(statusOf(node)?.error?.join("\n")).toContain(
+      `cluster.endpoint: this cluster exists already: ${server} answers`,
+    );
+    expect([node.destroyed, node.members.size, node.host.text("/etc/k0s/k0s.yaml")]).toEqual([[], 0, undefined]);
+  },
+);
 
 test.each([
   ["hangs up", fail("protocol", "could not be fetched (ECONNRESET)")],
-  ["says 503", answer(503, "<h1>no server is available</h1>")],
-])("a load balancer that waits for its first controller, and %s, is no cluster", async (_how, answered) => {
-  const of = world(founder("192.0.2.9"));
-  of.host.setHttp(async () => answered);
-  expect(await bootstrap(services(of))).toBe(0);
-  expect(of.host.calls).toContain("http https://192.0.2.9:6443/version");
+  ["says 503", response(503, "<h1>no server is available</h1>")],
+])("does not mistake a load balancer without backends that %s for a cluster", async (_how, endpointResponse) => {
+  const node = world(founder("192.0.2.9"));
+  node.host.setHttp(async () => endpointResponse);
+  expect(await bootstrap(services(node))).toBe(0);
+  expect(node.host.calls).toContain("http https://192.0.2.9:6443/version");
 });
 
-test("an endpoint behind an overlay is asked once that is up, before k0s", async () => {
+test("probes an endpoint behind an overlay after the overlay is up and before k0s is configured", async () => {
   const text = `${founder("10.9.0.1")}wireguard:
   - name: wg0
     address: 10.9.0.2/24

@@ -1,4 +1,7 @@
-/** `corium install [--dry-run [--config FILE]]`: what `corium bootstrap` does on a live system, refused anywhere else. */
+/**
+ * Entry point of `corium install [--dry-run [--config FILE]]`. It runs `corium bootstrap` on a live system and refuses
+ * to run anywhere else.
+ */
 import type { Command } from "../../lib/core/command.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";

@@ -29,13 +29,13 @@ const boot: BootFacts = {
   medium: { device: "/dev/sr0", mountPoint: "/run/corium/medium" },
 };
 
-function live(
+function createLiveSystem(
   document: string | undefined,
   broken?: InstallStep["kind"],
   media?: Readonly<Record<string, FakeMedium>>,
 ) {
   const image = "/run/corium/medium/corium";
-  const plugged = new Map(Object.entries(media ?? { "/dev/sdb1": strangersStick }));
+  const plugged = new Map(Object.entries(media ?? { "/dev/sdb1": unrelatedUsbDrive }));
   let faulty = broken;
   const done: string[] = [];
   const host = fakeHost({
@@ -105,132 +105,140 @@ async function readLargeDisks() {
   return ok({ ...inventory, disks: inventory.disks.map((disk) => ({ ...disk, sizeBytes: 2 ** 34 })) });
 }
 
-/** Captured on such a machine: sdb is a stick, sr1 a second optical drive, vda a disk with the label of a seed. */
+/**
+ * This output was captured on a real system: sdb is a USB drive, sr1 is a second optical drive, and vda is a disk with
+ * a seed label.
+ */
 const withStickAndDisc = readFileSync(
   join(import.meta.dir, "../../provision/seed/testdata/lsblk-json-b-O-stick-disc-virtio.txt"),
   "utf8",
 );
-const strangersStick: FakeMedium = { filesystem: "vfat", label: "HOLIDAY", files: {} };
-const wanted = "role: single\ninstall: {disk: {serial: A}}\n";
+const unrelatedUsbDrive: FakeMedium = { filesystem: "vfat", label: "HOLIDAY", files: {} };
+const installDocument = "role: single\ninstall: {disk: {serial: A}}\n";
 
 describe("a live system", () => {
-  test("whose document names an image bundle that no medium has touches no disk", async () => {
-    const of = live(`${wanted}images: [{name: k0s, seed: k0s.tar, sha256: ${"ab".repeat(32)}}]\n`);
-    expect(await bootstrap({ ...of.services, readInventory: readLargeDisks })).toBe(1);
-    expect(of.status()?.error?.join()).toContain("no seed medium has a file k0s.tar");
-    expect(of.done).toEqual([]);
+  test("touches no disk if the document names an image bundle that is on no attached media", async () => {
+    const system = createLiveSystem(
+      `${installDocument}images: [{name: k0s, seed: k0s.tar, sha256: ${"ab".repeat(32)}}]\n`,
+    );
+    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);
+    expect(system.status()?.error?.join()).toContain("no seed medium has a file k0s.tar");
+    expect(system.done).toEqual([]);
   });
 
   test.each(["corium.renew=A", "corium.renew"])(
-    "with %s it installs nothing, whatever its document says",
-    async (asked) => {
-      const of = live(wanted);
-      expect(await bootstrap({ ...of.services, cmdline: asked, readInventory: readLargeDisks })).toBe(1);
-      expect(of.status()?.error).toEqual([
+    "installs nothing when booted with %s, regardless of the document",
+    async (argument) => {
+      const system = createLiveSystem(installDocument);
+      expect(await bootstrap({ ...system.services, cmdline: argument, readInventory: readLargeDisks })).toBe(1);
+      expect(system.status()?.error).toEqual([
         "the renewal is refused, and nothing was written: no installed Corium is found",
       ]);
-      expect([of.done, of.rebooted()]).toEqual([[], false]);
+      expect([system.done, system.rebooted()]).toEqual([[], false]);
     },
   );
 
-  test("without a document, or with one that installs nothing, it stays claimable and says so", async () => {
+  test("stays claimable and says why if there is no document or the document has no install section", async () => {
     for (const [document, message] of [
       [undefined, /claimed and given a document with install/],
       ["role: single\n", /has no install; a live system never becomes a node/],
     ] as const) {
-      const of = live(document);
-      expect(await bootstrap(of.services)).toBe(0);
-      expect(of.status()).toMatchObject({ state: "idle", kind: "install" });
-      expect(of.status()?.message).toMatch(message);
-      expect(of.state.operations.list()).toEqual([]);
-      expect(of.rebooted()).toBe(false);
+      const system = createLiveSystem(document);
+      expect(await bootstrap(system.services)).toBe(0);
+      expect(system.status()).toMatchObject({ state: "idle", kind: "install" });
+      expect(system.status()?.message).toMatch(message);
+      expect(system.state.operations.list()).toEqual([]);
+      expect(system.rebooted()).toBe(false);
     }
   });
 
-  test("a stick labelled CORIUM is all that an installation needs; a disc in its drive may say the same", async () => {
-    const stick: FakeMedium = { filesystem: "vfat", label: "CORIUM", files: { "config.yaml": wanted } };
-    const userData = `#cloud-config\nusers: []\ncorium:\n  ${wanted.trimEnd().replaceAll("\n", "\n  ")}\n`;
+  test("installs from a USB drive labeled CORIUM, even if a disc holds the same document", async () => {
+    const usbDrive: FakeMedium = { filesystem: "vfat", label: "CORIUM", files: { "config.yaml": installDocument } };
+    const userData = `#cloud-config\nusers: []\ncorium:\n  ${installDocument.trimEnd().replaceAll("\n", "\n  ")}\n`;
     const disc: FakeMedium = { filesystem: "iso9660", label: "cidata", files: { "user-data": userData } };
-    for (const media of [{ "/dev/sdb1": stick }, { "/dev/sdb1": stick, "/dev/sr1": disc }]) {
-      const of = live(undefined, undefined, media);
-      expect(await bootstrap({ ...of.services, readInventory: readLargeDisks })).toBe(0);
-      expect(of.rebooted()).toBe(true);
-      expect(of.state.documents.latest()).toMatchObject({ origin: "config.yaml on /dev/sdb1 (CORIUM)", text: wanted });
+    for (const media of [{ "/dev/sdb1": usbDrive }, { "/dev/sdb1": usbDrive, "/dev/sr1": disc }]) {
+      const system = createLiveSystem(undefined, undefined, media);
+      expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+      expect(system.rebooted()).toBe(true);
+      expect(system.state.documents.latest()).toMatchObject({
+        origin: "config.yaml on /dev/sdb1 (CORIUM)",
+        text: installDocument,
+      });
     }
   });
 
-  test("secrets beside the document of a stick, or of the boot medium, are there when the disk gets its copy of /etc/corium", async () => {
-    const files = { "config.yaml": wanted, "secrets/vrrp": "harbour1" };
-    const stick: FakeMedium = { filesystem: "vfat", label: "CORIUM", files };
-    const onMedium = live(wanted);
+  test("copies secrets stored next to the document on a USB drive or the boot media into /etc/corium", async () => {
+    const files = { "config.yaml": installDocument, "secrets/vrrp": "harbour1" };
+    const usbDrive: FakeMedium = { filesystem: "vfat", label: "CORIUM", files };
+    const onMedium = createLiveSystem(installDocument);
     onMedium.put("/run/corium/medium/secrets/vrrp", "harbour1");
-    for (const of of [live(undefined, undefined, { "/dev/sdb1": stick }), onMedium]) {
+    for (const system of [createLiveSystem(undefined, undefined, { "/dev/sdb1": usbDrive }), onMedium]) {
       let atCopy: string | undefined;
-      const { installExecutors } = of.services;
+      const { installExecutors } = system.services;
       const watched: BootstrapServices["installExecutors"] = (carryOver) => {
-        atCopy = of.text("/etc/corium/secrets/vrrp");
+        atCopy = system.text("/etc/corium/secrets/vrrp");
         return installExecutors(carryOver);
       };
-      const services = { ...of.services, readInventory: readLargeDisks, installExecutors: watched };
+      const services = { ...system.services, readInventory: readLargeDisks, installExecutors: watched };
       expect(await bootstrap(services)).toBe(0);
       expect(atCopy).toBe("harbour1");
-      expect(JSON.stringify([of.status(), of.state.events.last(), of.state.documents.list()])).not.toContain(
-        "harbour1",
-      );
+      expect(
+        JSON.stringify([system.status(), system.state.events.last(), system.state.documents.list()]),
+      ).not.toContain("harbour1");
     }
   });
 
-  test("seeds that contradict each other, or hang, are told by name, and nothing is touched", async () => {
-    const stick: FakeMedium = { filesystem: "vfat", label: "CORIUM", files: { "config.yaml": wanted } };
+  test("names conflicting or hanging seeds and changes nothing", async () => {
+    const usbDrive: FakeMedium = { filesystem: "vfat", label: "CORIUM", files: { "config.yaml": installDocument } };
     const other: FakeMedium = {
       filesystem: "iso9660",
       label: "cidata",
       files: { "user-data": "corium: {role: single}" },
     };
-    for (const [disc, complaint] of [
+    for (const [disc, expectedError] of [
       [other, /two seeds say different things: config\.yaml on \/dev\/sdb1.*user-data on \/dev\/sr1/],
       [{ ...other, hangs: "mount" } as const, /user-data on \/dev\/sr1[^]*can't be mounted: it did not end in time/],
     ] as const) {
-      const of = live(undefined, undefined, { "/dev/sdb1": stick, "/dev/sr1": disc });
-      expect(await bootstrap({ ...of.services, readInventory: readLargeDisks })).toBe(1);
-      expect(of.status()?.error?.join("\n")).toMatch(complaint);
-      expect(of.done).toEqual([]);
-      expect(of.rebooted()).toBe(false);
+      const system = createLiveSystem(undefined, undefined, { "/dev/sdb1": usbDrive, "/dev/sr1": disc });
+      expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);
+      expect(system.status()?.error?.join("\n")).toMatch(expectedError);
+      expect(system.done).toEqual([]);
+      expect(system.rebooted()).toBe(false);
     }
   });
 
-  test("a disk that is too small is refused with needed and found bytes, before anything is written", async () => {
-    const of = live(wanted);
-    expect(await bootstrap(of.services)).toBe(1);
-    expect(of.status()?.error?.join("\n")).toMatch(/the disk has 536870912 bytes, \d+ are needed/);
-    expect(of.done).toEqual([]);
-    expect(of.rebooted()).toBe(false);
+  test("refuses a disk that is too small before writing anything, and shows the required and actual size", async () => {
+    const system = createLiveSystem(installDocument);
+    expect(await bootstrap(system.services)).toBe(1);
+    expect(system.status()?.error?.join("\n")).toMatch(/the disk has 536870912 bytes, \d+ are needed/);
+    expect(system.done).toEqual([]);
+    expect(system.rebooted()).toBe(false);
   });
 
-  test("it installs by itself, records the operation, and restarts from the disk", async () => {
-    const of = live(wanted);
-    expect(await bootstrap({ ...of.services, readInventory: readLargeDisks })).toBe(0);
-    expect(of.done.at(-1)).toBe("install:boot");
-    expect(of.state.operations.list()).toMatchObject([{ kind: "install", phase: "succeeded" }]);
-    expect(of.status()).toMatchObject({ state: "done", message: "installed; restarting from the disk" });
-    expect(of.rebooted()).toBe(true);
+  test("installs unattended, records the operation and reboots from the disk", async () => {
+    const system = createLiveSystem(installDocument);
+    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+    expect(system.done.at(-1)).toBe("install:boot");
+    expect(system.state.operations.list()).toMatchObject([{ kind: "install", phase: "succeeded" }]);
+    expect(system.status()).toMatchObject({ state: "done", message: "installed; restarting from the disk" });
+    expect(system.rebooted()).toBe(true);
   });
 
-  test("a failure is shown with its cause, does not restart, and a retry goes on", async () => {
-    const of = live(wanted, "install:loader");
-    const services = { ...of.services, readInventory: readLargeDisks };
+  test("shows the cause of a failure, does not reboot, and continues on retry", async () => {
+    const system = createLiveSystem(installDocument, "install:loader");
+    const services = { ...system.services, readInventory: readLargeDisks };
     expect(await bootstrap(services)).toBe(1);
-    expect(of.status()?.error?.[0]).toContain("install:loader): sfdisk failed: it is write-protected");
-    expect(of.rebooted()).toBe(false);
-    of.repair();
+    expect(system.status()?.error?.[0]).toContain("install:loader): sfdisk failed: it is write-protected");
+    expect(system.rebooted()).toBe(false);
+    system.repair();
     expect(await bootstrap(services)).toBe(0);
-    expect(of.rebooted()).toBe(true);
-    expect(of.state.operations.list().map(({ phase }) => phase)).toEqual(["succeeded", "failed"]);
+    expect(system.rebooted()).toBe(true);
+    expect(system.state.operations.list().map(({ phase }) => phase)).toEqual(["succeeded", "failed"]);
   });
 
-  test("the console's consent to lose an installed Corium is used up by the new table, and not by a failure before", async () => {
+  test("consumes the console's consent to erase an installed Corium only when the new partition table is written", async () => {
     const readInventory = async () => {
-      const of = await readLargeDisks();
+      const inventory = await readLargeDisks();
       const uuids = partUuidsOf("ab".repeat(16));
       const partitions = PARTITIONS.map(({ role, number, name }) => ({
         path: `/dev/vdb${number}`,
@@ -239,8 +247,10 @@ describe("a live system", () => {
         partUuid: uuids[role],
         label: name,
       }));
-      const disks = of.value.disks.map((disk) => (disk.identity.serial === "A" ? { ...disk, partitions } : disk));
-      return ok({ ...of.value, disks });
+      const disks = inventory.value.disks.map((disk) =>
+        disk.identity.serial === "A" ? { ...disk, partitions } : disk,
+      );
+      return ok({ ...inventory.value, disks });
     };
     const document = "role: single\ninstall: {disk: {serial: A}, wipe: true}\n";
     for (const [broken, isSpent] of [
@@ -248,47 +258,47 @@ describe("a live system", () => {
       ["install:partition", false],
       ["install:slot", true],
     ] as const) {
-      const of = live(document, broken);
-      const services = { ...of.services, readInventory };
+      const system = createLiveSystem(document, broken);
+      const services = { ...system.services, readInventory };
       expect(await bootstrap(services)).toBe(1);
-      expect(of.status()?.error?.join("\n")).toContain("holds an installed Corium, which wipe never covers");
+      expect(system.status()?.error?.join("\n")).toContain("holds an installed Corium, which wipe never covers");
       const [disk] = (await readInventory()).value.disks.filter(({ identity }) => identity.serial === "A");
-      giveConsent(of.state, { atMs: 1, by: "somebody", disks: disk === undefined ? [] : [disk.identity] });
+      giveConsent(system.state, { atMs: 1, by: "somebody", disks: disk === undefined ? [] : [disk.identity] });
       expect(await bootstrap(services)).toBe(1);
-      expect(of.status()?.error?.[0]).toContain("it is write-protected");
-      expect([broken, consentOf(of.state) === undefined]).toEqual([broken, isSpent]);
+      expect(system.status()?.error?.[0]).toContain("it is write-protected");
+      expect([broken, consentOf(system.state) === undefined]).toEqual([broken, isSpent]);
     }
-    const other = live(document);
+    const other = createLiveSystem(document);
     giveConsent(other.state, { atMs: 1, by: "somebody", disks: [{ serial: "B", sizeBytes: 2 ** 34 }] });
     expect(await bootstrap({ ...other.services, readInventory })).toBe(1);
     expect(other.done).toEqual([]);
   });
 
-  test("the consent of a claim is good for the disks of the node too: it goes along to the disk", async () => {
-    const of = live(wanted);
-    giveConsent(of.state, { atMs: 1, by: "operator ann" });
-    expect(await bootstrap({ ...of.services, readInventory: readLargeDisks })).toBe(0);
-    expect(consentOf(of.state)).toMatchObject({ by: "operator ann" });
+  test("carries the wipe consent from a claim over to the installed node", async () => {
+    const system = createLiveSystem(installDocument);
+    giveConsent(system.state, { atMs: 1, by: "operator ann" });
+    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+    expect(consentOf(system.state)).toMatchObject({ by: "operator ann" });
   });
 
-  test("the site's certificates go along to the disk; a named file that is not there stops it, nothing written", async () => {
-    const of = live(wanted);
+  test("copies the site CA to the disk, and stops before writing if the named CA file is missing", async () => {
+    const system = createLiveSystem(installDocument);
     const services = {
-      ...of.services,
+      ...system.services,
       readInventory: readLargeDisks,
       cmdline: "corium.config.ca=/site/ca.pem",
     };
     expect(await bootstrap(services)).toBe(1);
-    expect(of.status()?.error?.join("\n")).toContain("corium.config.ca= can't be read");
-    expect(of.done).toEqual([]);
-    of.put("/run/corium/medium/site/ca.pem", "PEM of the site");
+    expect(system.status()?.error?.join("\n")).toContain("corium.config.ca= can't be read");
+    expect(system.done).toEqual([]);
+    system.put("/run/corium/medium/site/ca.pem", "PEM of the site");
     expect(await bootstrap(services)).toBe(0);
-    expect(await of.services.host.files.readText("/etc/corium/site-ca.pem")).toEqual(ok("PEM of the site"));
+    expect(await system.services.host.files.readText("/etc/corium/site-ca.pem")).toEqual(ok("PEM of the site"));
   });
 
-  test("it holds an installation for no claim: unattended means nobody is there", async () => {
-    const of = live(`${wanted}api: {enabled: true}\n`);
-    expect(await bootstrap({ ...of.services, readInventory: readLargeDisks })).toBe(0);
-    expect(of.rebooted()).toBe(true);
+  test("installs without waiting for a claim", async () => {
+    const system = createLiveSystem(`${installDocument}api: {enabled: true}\n`);
+    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+    expect(system.rebooted()).toBe(true);
   });
 });

@@ -1,4 +1,7 @@
-/** A live system puts itself on the disk that the document names, and restarts from it. It never becomes a node. */
+/**
+ * Installs the live system onto the disk that the document names and reboots from it. A live system never becomes a
+ * node itself.
+ */
 import type { Host } from "../../lib/core/ports.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -51,7 +54,7 @@ async function install(services: BootstrapServices, obtained: Obtained, run: Run
   const { host, state, reporter, paths } = services;
   reporter.say({ state: "running", message: "looking at the machine" });
   await releaseMounts(host);
-  const kept = await keepSiteAuthority(services);
+  const kept = await persistSiteCa(services);
   if (!kept.ok) return kept;
   const planned = await inspectAndPlanInstall(services, obtained);
   if (!planned.ok) return planned;
@@ -81,15 +84,19 @@ async function install(services: BootstrapServices, obtained: Obtained, run: Run
     isSuperseded: (intent) => isSuperseded(intent, storedAtMs),
     onStep: (step, stepState) => {
       if (stepState !== "done" && stepState !== "skipped") return;
-      // From here on the disks tell by themselves that they are this installation's. A consent to more goes along.
+      // Once all partition tables are written, they identify the disks as this installation's, so a consent limited to
+      // those disks is consumed. A broader consent carries over to the installed node.
       const isLast = tables.delete(step.id) && tables.size === 0;
       if (isLast && consentOf(state)?.disks !== undefined) spendConsent(state, host.clock.nowMs());
     },
   });
 }
 
-/** The medium is gone afterwards, and the secrets of the first boot from disk come from the site's servers too. */
-async function keepSiteAuthority({ host, boot, cmdline }: BootstrapServices): Promise<Result<void, AppError>> {
+/**
+ * Saves the site CA for the installed system. The boot media will be gone by then, and first boot also fetches secrets
+ * from the site's servers.
+ */
+async function persistSiteCa({ host, boot, cmdline }: BootstrapServices): Promise<Result<void, AppError>> {
   const authority = await readSiteAuthority(host, { boot, cmdline });
   if (!authority.ok) return fail("site-authority", "corium.config.ca= can't be read", { cause: authority.error });
   return authority.value === undefined
@@ -122,13 +129,13 @@ export async function inspectAndPlanInstall(
   return ok(plan);
 }
 
-/** The kernel shows EFI's own folder where EFI has started it. */
+/** Detects UEFI or BIOS. The kernel creates /sys/firmware/efi only if it was booted by UEFI. */
 export async function readFirmware(host: Pick<Host, "files">): Promise<Firmware> {
   const efi = await host.files.stat("/sys/firmware/efi");
   return efi.ok && efi.value !== null ? "uefi" : "bios";
 }
 
-/** What this live system runs is what it installs. */
+/** Locates the OS image that this live system runs, which is also the image it installs. */
 export async function readImage({
   host,
   boot,
@@ -151,7 +158,7 @@ export async function readImage({
   return ok({ directory: image.directory, rootBytes: sizeBytes, rootHash, hashOffsetBytes: image.hashOffsetBytes });
 }
 
-/** The same, as a renewal needs it. */
+/** Returns the live image together with the versions and kernel arguments needed to renew an installed system. */
 export async function readMedium(
   live: Pick<BootstrapServices, "host" | "boot" | "version" | "cmdline">,
 ): Promise<Result<Medium, AppError>> {

@@ -1,4 +1,7 @@
-/** What a person at the console, or an operator, may choose from on a live system; the plan of the installation decides. */
+/**
+ * Lists and validates the installation disks that a user can choose on a live system, at the console or over the API.
+ * The install planner makes the decisions.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -14,9 +17,9 @@ import { readMarks } from "../../provision/install/clear-remains.ts";
 import { readFirmware, readImage } from "./install.ts";
 
 export interface Judged {
-  /** Errors: it would be refused. */
+  /** The problems found. Any error means that the installation would be refused. */
   readonly findings: readonly Finding[];
-  /** Those that hold an installed Corium. */
+  /** The selected disks that hold an installed Corium and would be erased. */
   readonly givenUp: readonly Disk[];
 }
 
@@ -29,7 +32,7 @@ export function createInstaller(
   services: Pick<BootstrapServices, "host" | "state" | "version" | "boot" | "readInventory">,
 ): Installer {
   const { host, state, version } = services;
-  const look = async () => {
+  const inspectMachine = async () => {
     const image = await readImage(services);
     if (!image.ok) return image;
     const inventory = await services.readInventory();
@@ -47,21 +50,21 @@ export function createInstaller(
   };
   return {
     async offers() {
-      const seen = await look();
-      return seen.ok ? ok(offerDisks(seen.value)) : seen;
+      const inspection = await inspectMachine();
+      return inspection.ok ? ok(offerDisks(inspection.value)) : inspection;
     },
     async judge(install, isOwnGivenUp) {
-      const seen = await look();
-      if (!seen.ok) return seen;
+      const inspection = await inspectMachine();
+      if (!inspection.ok) return inspection;
       const { findings } = planInstall({
-        ...seen.value,
+        ...inspection.value,
         document: { install },
         documentSha256: "",
         uuid: () => host.random.uuid(),
         mayGiveUp: () => isOwnGivenUp,
       });
       const named = [install.disk, ...(install.mirror === undefined ? [] : [install.mirror])].flatMap((ref) => {
-        const found = resolveDevice(ref, seen.value.inventory);
+        const found = resolveDevice(ref, inspection.value.inventory);
         return found.ok ? [found.value] : [];
       });
       return ok({ findings, givenUp: named.filter((disk) => consentFor(disk) === "wipe-own") });

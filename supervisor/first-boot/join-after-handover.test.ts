@@ -19,9 +19,9 @@ manifests: [${stack("cni")}, ${stack("site")}]
 const [CNI, SITE] = ["/var/lib/k0s/manifests/cni/a.yaml", "/var/lib/k0s/manifests/site/a.yaml"];
 
 function joining(handedOver: string | undefined): World {
-  const of = world(DOCUMENT);
-  of.host.setHttp(Object.assign(fakeCluster(authority), { handedOver }).http);
-  return of;
+  const node = world(DOCUMENT);
+  node.host.setHttp(Object.assign(fakeCluster(authority), { handedOver }).http);
+  return node;
 }
 
 const stacksOf = ({ host, state }: World) => ({
@@ -32,34 +32,34 @@ const stacksOf = ({ host, state }: World) => ({
 const WITHOUT_CNI = { onDisk: [SITE], recorded: [SITE], handedOver: "cni" };
 const WITH_CNI = { onDisk: [CNI, SITE], recorded: [CNI, SITE], handedOver: undefined };
 
-test("a controller that joins after a hand-over leaves the stack out", async () => {
-  const of = joining("cni");
-  expect(await bootstrap(services(of))).toBe(0);
-  expect(stacksOf(of)).toEqual(WITHOUT_CNI);
-  expect(of.host.text("/var/lib/k0s/handed-over/cni/a.yaml")).toContain("Namespace");
+test("a controller that joins after a CNI handover leaves out the handed-over stack", async () => {
+  const node = joining("cni");
+  expect(await bootstrap(services(node))).toBe(0);
+  expect(stacksOf(node)).toEqual(WITHOUT_CNI);
+  expect(node.host.text("/var/lib/k0s/handed-over/cni/a.yaml")).toContain("Namespace");
 });
 
-test("a controller that joins before a hand-over has the stack, whatever an earlier attempt recorded", async () => {
-  const of = joining(undefined);
-  of.state.handover.finish({ stack: "cni", keptAt: "/elsewhere", atMs: 1 });
-  expect(await bootstrap(services(of))).toBe(0);
-  expect(stacksOf(of)).toEqual(WITH_CNI);
+test("a controller that joins before a CNI handover writes the stack, regardless of what an earlier attempt recorded", async () => {
+  const node = joining(undefined);
+  node.state.handover.finish({ stack: "cni", keptAt: "/elsewhere", atMs: 1 });
+  expect(await bootstrap(services(node))).toBe(0);
+  expect(stacksOf(node)).toEqual(WITH_CNI);
 });
 
 test.each(["files.rename /var/lib/k0s/manifests/cni", "systemd.start k0scontroller"])(
-  "the stack stays out after a power cut at %s",
+  "the handed-over stack stays out after a power loss at %s",
   async (call) => {
-    const whole = joining("cni");
-    const before = whole.host.calls.length;
-    await bootstrap(services(whole));
-    const of = joining("cni");
-    of.host.dieAt(whole.host.calls.findIndex((each) => each.startsWith(call)) + 1 - before, "after");
-    await expect(bootstrap(services(of))).rejects.toBeInstanceOf(MachineDied);
-    powerOn(of);
-    const resumedAt = of.host.calls.length;
-    expect(await bootstrap(services(of))).toBe(0);
-    expect(stacksOf(of)).toEqual(WITHOUT_CNI);
-    // Once k0s may be running, the stack must not be there even for a moment.
-    if (call.startsWith("systemd")) expect(of.host.calls.slice(resumedAt)).not.toContain(`files.write ${CNI}`);
+    const reference = joining("cni");
+    const before = reference.host.calls.length;
+    await bootstrap(services(reference));
+    const node = joining("cni");
+    node.host.dieAt(reference.host.calls.findIndex((each) => each.startsWith(call)) + 1 - before, "after");
+    await expect(bootstrap(services(node))).rejects.toBeInstanceOf(MachineDied);
+    powerOn(node);
+    const resumedAt = node.host.calls.length;
+    expect(await bootstrap(services(node))).toBe(0);
+    expect(stacksOf(node)).toEqual(WITHOUT_CNI);
+    // Once k0s may be running, the stack must not be in the manifests directory even briefly.
+    if (call.startsWith("systemd")) expect(node.host.calls.slice(resumedAt)).not.toContain(`files.write ${CNI}`);
   },
 );

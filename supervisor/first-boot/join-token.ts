@@ -1,6 +1,6 @@
 /**
- * Which source gave the join token that is stored for k0s. A source may give it once, so that a later attempt makes do
- * with the stored one; but never in place of what another source, which was named since, has yet to give.
+ * Records which source provided the stored k0s join token. A source may provide a token only once, so a later attempt
+ * reuses the stored token. The stored token is never reused if the document has since named a different source.
  */
 import { fingerprint } from "../../apply/fingerprint.ts";
 import { nodeFingerprintKey } from "../../apply/fingerprint-key.ts";
@@ -11,16 +11,25 @@ import type { Meta } from "../../state/meta.ts";
 
 export const JOIN_TOKEN_FROM = "join.tokenFrom";
 
-type Noted = Pick<Meta, "get" | "set">;
+type MetaStore = Pick<Meta, "get" | "set">;
 
-/** Before it is stored: until the file holds it, what the file holds is of no known source. */
-export function noteJoinToken(meta: Noted, random: Random, source: SecretSource, token: Secret): void {
-  meta.set("join-token", pairOf(meta, random, source, token.reveal()));
+/**
+ * Call this before writing the token file. Until the file is written, any older token in it matches no known source.
+ */
+export function noteJoinToken(meta: MetaStore, random: Random, source: SecretSource, token: Secret): void {
+  meta.set("join-token", fingerprintSourceAndToken(meta, random, source, token.reveal()));
 }
 
-export const isTokenOf = (meta: Noted, random: Random, source: SecretSource, token: string): boolean =>
-  meta.get("join-token") === pairOf(meta, random, source, token);
+export const isTokenOf = (meta: MetaStore, random: Random, source: SecretSource, token: string): boolean =>
+  meta.get("join-token") === fingerprintSourceAndToken(meta, random, source, token);
 
-/** How long it is waited for, and who one is there, makes no other source. A token is stored without its line breaks. */
-const pairOf = (meta: Noted, random: Random, { url, file }: SecretSource, token: string): string =>
-  fingerprint(nodeFingerprintKey(meta, random), JSON.stringify([url, file, token.replaceAll(/\s/g, "")]));
+/**
+ * Only the URL or file identifies a source, not its wait time or credentials. Whitespace is ignored because the token
+ * is stored without line breaks.
+ */
+const fingerprintSourceAndToken = (
+  meta: MetaStore,
+  random: Random,
+  { url, file }: SecretSource,
+  token: string,
+): string => fingerprint(nodeFingerprintKey(meta, random), JSON.stringify([url, file, token.replaceAll(/\s/g, "")]));

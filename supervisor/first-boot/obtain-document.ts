@@ -1,6 +1,7 @@
 /**
- * The document that this node acts on: searched for, validated, and held back by the gate. Waiting is said on every
- * console, and changes nothing but the network: at a site without DHCP nobody could claim the node without its links.
+ * Finds and validates the node's document, then waits until the node is allowed to apply it. Every console shows what
+ * the node is waiting for. Only the network is configured during the wait, because at a site without DHCP nobody could
+ * reach the node to claim it otherwise.
  */
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -24,7 +25,7 @@ export interface Obtained {
   readonly found: FoundDocument;
 }
 
-/** No document anywhere: the places where nothing was. */
+/** The result when no source has a document. `looked` lists the locations that were searched. */
 export interface Missing {
   readonly document?: undefined;
   readonly looked: readonly string[];
@@ -35,22 +36,25 @@ const retryMs = 10_000;
 
 export const HELD = "waiting for a claim together with a document: this node was reset";
 
-/** After a reset sources 2 to 4 are not even looked at: they made the node that was given up. */
+/**
+ * Returns true if the node was reset and has not been given a new document. Document sources 2 to 4 are not even
+ * searched then, because they describe the node as it was before the reset.
+ */
 export async function isHeld({
   host,
   state,
   paths,
 }: Pick<BootstrapServices, "host" | "state" | "paths">): Promise<boolean> {
   if (state.meta.get("held") === undefined) return false;
-  const given = await host.files.stat(paths.config);
-  return given.ok && given.value === null;
+  const configStat = await host.files.stat(paths.config);
+  return configStat.ok && configStat.value === null;
 }
 
 export async function obtainDocument(services: BootstrapServices): Promise<Result<Obtained | Missing, AppError>> {
   const { host, reporter, signal } = services;
   for (;;) {
     const source = await services.findDocument();
-    // Also when there is none: a misspelt argument may be why.
+    // Report the notes even if no document was found, because a misspelled kernel argument may be the reason.
     for (const note of source.notes) reporter.warn(note);
     if (source.kind === "none") return ok({ looked: source.looked ?? [] });
     if (source.kind === "found") {
@@ -58,7 +62,7 @@ export async function obtainDocument(services: BootstrapServices): Promise<Resul
       return taken.ok ? readDocument(services, source) : taken;
     }
     if (!source.retryable) return err(source.error);
-    reporter.say({ state: "waiting", message: `waiting for the document: ${chainOf(source.error)}` });
+    reporter.say({ state: "waiting", message: `waiting for the document: ${formatErrorChain(source.error)}` });
     await host.clock.sleep(retryMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the document");
   }
@@ -73,9 +77,9 @@ export function readDocument(
     nowMs: services.host.clock.nowMs(),
     k0sVersions: listedK0sVersions,
   });
-  const isCarriedOut = found.origin === CLOUD_INIT_MERGED;
+  const isHandledByCloudInit = found.origin === CLOUD_INIT_MERGED;
   for (const finding of findings) {
-    if (finding.severity !== "warning" || (finding.code === "foreign-keys" && isCarriedOut)) continue;
+    if (finding.severity !== "warning" || (finding.code === "foreign-keys" && isHandledByCloudInit)) continue;
     services.reporter.warn(formatFinding(finding));
   }
   if (document !== undefined) return ok({ document, found });
@@ -87,55 +91,60 @@ export function readDocument(
 }
 
 /**
- * Holds until nothing stands against provisioning. The answer may be there before the wait begins, and may come from
- * the API at any time; then everything is read again, and an unreadable one is an error, never a fall-back.
+ * Waits until nothing blocks provisioning. The claim or document may already be there, or may arrive through the API at
+ * any time. After a wait the document is read again, and an unreadable one is an error rather than a reason to use the
+ * older one.
  */
 export async function passGate(services: BootstrapServices, first: Obtained): Promise<Result<Obtained, AppError>> {
   const { host, paths, reporter, signal } = services;
   let current = first;
-  const seenText = async (): Promise<string> => {
+  const readConfigText = async (): Promise<string> => {
     const text = await host.files.readText(paths.config, { maxBytes: 2_097_152 });
     return text.ok ? text.value : "";
   };
-  let seen = await seenText();
+  let lastText = await readConfigText();
   let hasWaited = false;
-  let raisedFor: Obtained | undefined;
+  let networkAppliedFor: Obtained | undefined;
   for (;;) {
-    const raised = raisedFor === current ? ok(undefined) : await raiseNetwork(networkPorts(services), current.document);
-    if (!raised.ok) return raised;
-    raisedFor = current;
+    const networkApplied =
+      networkAppliedFor === current ? ok(undefined) : await raiseNetwork(networkPorts(services), current.document);
+    if (!networkApplied.ok) return networkApplied;
+    networkAppliedFor = current;
     const claimed = await claimByDocument(services, current.document);
     if (!claimed.ok) return claimed;
-    const obstacle = obstacleOf(services, current) ?? (await timeObstacleOf(services, current));
-    if (obstacle === undefined) return hasWaited ? obtainAgain(services, current) : ok(current);
+    const blocker = obstacleOf(services, current) ?? (await findTimeSyncBlocker(services, current));
+    if (blocker === undefined) return hasWaited ? reloadDocument(services, current) : ok(current);
     hasWaited = true;
-    reporter.say({ state: "waiting", message: obstacle });
+    reporter.say({ state: "waiting", message: blocker });
     await host.clock.sleep(pollMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for claim or document");
-    const now = await seenText();
-    if (now === seen) continue;
-    seen = now;
-    const next = await obtainAgain(services, current);
+    const currentText = await readConfigText();
+    if (currentText === lastText) continue;
+    lastText = currentText;
+    const next = await reloadDocument(services, current);
     if (!next.ok) return next;
     current = next.value;
   }
 }
 
-/** The claim may have brought another document. */
-async function obtainAgain(services: BootstrapServices, current: Obtained): Promise<Result<Obtained, AppError>> {
-  const again = await obtainDocument(services);
-  if (!again.ok) return again;
-  if (again.value.document === undefined)
+/** Reads the document again, because the claim may have come with a new one. */
+async function reloadDocument(services: BootstrapServices, current: Obtained): Promise<Result<Obtained, AppError>> {
+  const reloaded = await obtainDocument(services);
+  if (!reloaded.ok) return reloaded;
+  if (reloaded.value.document === undefined)
     return fail("document-gone", `the document from ${current.found.origin} is gone`);
-  // Another one may have its own obstacle; the same one has passed.
-  if (again.value.found.sha256 === current.found.sha256) return ok(again.value);
-  const isNetworkSet = [current, again.value].some(({ document }) => setsNetwork(document));
-  const isFree = obstacleOf(services, again.value) === undefined && !isNetworkSet;
-  return isFree ? ok(again.value) : passGate(services, again.value);
+  // An unchanged document has already passed the checks. A different one may have to wait for its own reasons.
+  if (reloaded.value.found.sha256 === current.found.sha256) return ok(reloaded.value);
+  const isNetworkSet = [current, reloaded.value].some(({ document }) => setsNetwork(document));
+  const canProceed = obstacleOf(services, reloaded.value) === undefined && !isNetworkSet;
+  return canProceed ? ok(reloaded.value) : passGate(services, reloaded.value);
 }
 
-/** Here, and not in the clock's step: at the gate a document with a wrong server can still be replaced. */
-async function timeObstacleOf({ host }: BootstrapServices, { document }: Obtained): Promise<string | undefined> {
+/**
+ * The wait for NTP happens here rather than in the clock step, because at this point a document with a wrong NTP server
+ * can still be replaced.
+ */
+async function findTimeSyncBlocker({ host }: BootstrapServices, { document }: Obtained): Promise<string | undefined> {
   if (document.time?.wait !== true || (await isClockSynced(host))) return undefined;
   return "waiting until a time server answers, for the document says time.wait";
 }
@@ -150,7 +159,10 @@ export const networkPorts = ({ host, paths, state, reporter }: BootstrapServices
   },
 });
 
-/** What keeps this document from being acted on, as a message; undefined when nothing does. */
+/**
+ * Returns a message that says what the node must wait for before it applies this document, or undefined if it can
+ * proceed.
+ */
 export function obstacleOf(
   services: Pick<BootstrapServices, "state" | "paths">,
   { document, found }: Obtained,
@@ -169,10 +181,10 @@ export function obstacleOf(
   return undefined;
 }
 
-/** An operator CA in the document claims the node, once; a claim that is there already is never replaced. */
+/** Claims the node for the operator CA in the document. An existing claim is never replaced. */
 async function claimByDocument(services: BootstrapServices, document: Document): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
-  // Nor does its own document claim a node that was reset: that takes somebody with the code.
+  // A node that was reset cannot be claimed by its own document. An operator must claim it with the claim code.
   const isHeldBack = state.meta.get("held") !== undefined;
   if (state.claim.get() !== undefined || isReKeyed(state) || isHeldBack) return ok(undefined);
   let pem = document.api?.operatorCA;
@@ -180,13 +192,13 @@ async function claimByDocument(services: BootstrapServices, document: Document):
   if (pem === undefined && source !== undefined) {
     const report = (message: string): void => reporter.say({ state: "waiting", message });
     const field = { path: "api.operatorCAFrom", source };
-    const got = await resolveSecrets(host, [field], {
+    const resolved = await resolveSecrets(host, [field], {
       report,
       document,
       ...(services.signal && { signal: services.signal }),
     });
-    if (!got.ok) return got;
-    pem = got.value.get(field.path)?.reveal();
+    if (!resolved.ok) return resolved;
+    pem = resolved.value.get(field.path)?.reveal();
   }
   if (pem === undefined) return ok(undefined);
   const atMs = host.clock.nowMs();
@@ -194,7 +206,7 @@ async function claimByDocument(services: BootstrapServices, document: Document):
   if (!authority.ok) return authority;
   const { fingerprint } = authority.value;
   const recorded = state.claim.record({ operatorCA: pem, fingerprint, atMs, by: "document" });
-  // Lost a race against an enrolment: then somebody owns the node, which is all that is asked here.
+  // An enrollment won the race. The node now has an owner, which is all that this function needs.
   if (!recorded.ok) return ok(undefined);
   state.events.add({
     atMs,
@@ -205,11 +217,11 @@ async function claimByDocument(services: BootstrapServices, document: Document):
   return ok(undefined);
 }
 
-function chainOf(error: AppError): string {
-  return error.cause === undefined ? error.message : `${error.message}: ${chainOf(error.cause)}`;
+function formatErrorChain(error: AppError): string {
+  return error.cause === undefined ? error.message : `${error.message}: ${formatErrorChain(error.cause)}`;
 }
 
-/** Findings of planning as one error, all at once. */
+/** Combines all error findings of a plan into a single error. */
 export const refusedBy = (findings: readonly Parameters<typeof formatFinding>[0][], isNetworkSet = false): AppError =>
   appError(
     "refused",

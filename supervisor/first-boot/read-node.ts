@@ -1,6 +1,6 @@
 /**
- * What the state partition of a node that does not run says of it. It is read from a copy in memory, so that its journal
- * is replayed and its database opened as at the next boot, and not a byte of it changes.
+ * Reads the state partition of an installed node that is not running. It works on a copy in memory, so the journal is
+ * replayed and the database is opened as at the next boot without changing the partition.
  */
 import { isOlder } from "../../lib/bundle/judge.ts";
 import { type Installed, k0sStep } from "../../lib/bundle/model.ts";
@@ -25,14 +25,14 @@ export interface NodeReading {
   readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<State, AppError>>;
 }
 
-export async function readNode(reading: NodeReading, device: string): Promise<Result<NodeRecord, AppError>> {
-  const { host, paths } = reading;
-  const folder = `${paths.tmpDir}/node-${host.random.uuid()}`;
-  const made = await host.files.mkdir(folder, { mode: 0o700 });
-  if (!made.ok) return made;
+export async function readNode(ports: NodeReading, device: string): Promise<Result<NodeRecord, AppError>> {
+  const { host, paths } = ports;
+  const directory = `${paths.tmpDir}/node-${host.random.uuid()}`;
+  const created = await host.files.mkdir(directory, { mode: 0o700 });
+  if (!created.ok) return created;
   try {
-    const copied = await copyOut(host, device, folder);
-    const node = copied.ok ? await readCopy(reading, folder) : copied;
+    const copied = await extractStateFiles(host, device, directory);
+    const node = copied.ok ? await readCopy(ports, directory) : copied;
     if (node.ok) return node;
     const { code, message } = node.error;
     return fail("state-unreadable", `the state on ${device} does not say what the node ran`, {
@@ -40,39 +40,40 @@ export async function readNode(reading: NodeReading, device: string): Promise<Re
       hint: "check and repair it at the rescue menu; a node whose state is lost has to be installed anew",
     });
   } finally {
-    await host.files.remove(folder, { recursive: true });
+    await host.files.remove(directory, { recursive: true });
   }
 }
 
-async function copyOut(host: Host, device: string, folder: string): Promise<Result<void, AppError>> {
-  const image = `${folder}/state.img`;
+async function extractStateFiles(host: Host, device: string, directory: string): Promise<Result<void, AppError>> {
+  const image = `${directory}/state.img`;
   const timeoutMs = 30 * minuteMs;
-  // e2image leaves out the blocks that are free; before a journal is replayed nobody knows which are.
+  // e2image skips free blocks, which is safe only after the journal has been replayed. Before that, the free-block map
+  // is unreliable.
   const isReplayed = !(await host.exec({ argv: ["dumpe2fs", "-h", device] })).stdout.includes("needs_recovery");
   const copy = isReplayed ? ["e2image", "-ra", device, image] : ["cp", "--sparse=always", device, image];
   const copied = await tool(host, copy, { timeoutMs });
   if (!copied.ok) return copied;
-  // As the initramfs does, which goes on whatever comes of it.
+  // Run e2fsck and ignore its result, as the initramfs does.
   await host.exec({ argv: ["e2fsck", "-p", image], timeoutMs });
   const names = ["corium.db", "corium.db-wal", "bootstrapped"];
-  const stdin = names.map((name) => `dump /${name} "${folder}/${name}"\n`).join("");
+  const stdin = names.map((name) => `dump /${name} "${directory}/${name}"\n`).join("");
   return tool(host, ["debugfs", "-f", "-", image], { stdin, timeoutMs });
 }
 
-async function readCopy({ host, openState }: NodeReading, folder: string): Promise<Result<NodeRecord, AppError>> {
-  const copy = nodePaths(folder);
-  // An empty one would be made, and would have no objection to any release.
-  const there = await host.files.stat(copy.database);
-  if (!there.ok || there.value === null) return fail("no-state", "there is no database");
+async function readCopy({ host, openState }: NodeReading, directory: string): Promise<Result<NodeRecord, AppError>> {
+  const copy = nodePaths(directory);
+  // Opening a missing database would create an empty one, which would pass every release compatibility check.
+  const databaseStat = await host.files.stat(copy.database);
+  if (!databaseStat.ok || databaseStat.value === null) return fail("no-state", "there is no database");
   const opened = await openState(copy);
   if (!opened.ok) return opened;
   const state = opened.value;
   try {
     const baseline = state.baseline.get();
     const installation = state.meta.get("installation");
-    const upgradedTo = keptRelease(state);
-    const begunBy = state.operations.list(1)[0]?.version;
-    const version = isOlder(begunBy, upgradedTo?.version) ? upgradedTo?.version : begunBy;
+    const upgradedTo = readGoodRelease(state);
+    const lastOperationVersion = state.operations.list(1)[0]?.version;
+    const version = isOlder(lastOperationVersion, upgradedTo?.version) ? upgradedTo?.version : lastOperationVersion;
     return ok({
       name: baseline?.hostname ?? "corium",
       ...(installation !== undefined && { installation }),
@@ -86,8 +87,11 @@ async function readCopy({ host, openState }: NodeReading, folder: string): Promi
   }
 }
 
-/** An upgrade that renders nothing anew leaves the baseline as it is. */
-function keptRelease({ meta }: State): Installed | undefined {
+/**
+ * Returns the release in the known-good slot. The baseline may be older, because an upgrade that re-renders no files
+ * does not update it.
+ */
+function readGoodRelease({ meta }: State): Installed | undefined {
   const releases = parseJson(meta.get("releases") ?? "") as Releases | undefined;
   return releases?.slots[releases.good];
 }

@@ -1,4 +1,7 @@
-/** Renewal of an installed node by a live system (docs/renew.md): for the rescue menu, and for `corium.renew=`. */
+/**
+ * Rewrites the OS of an installed node from a live system (docs/renew.md). The rescue menu and `corium.renew=` both use
+ * it.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Inventory } from "../../lib/core/disk.ts";
@@ -19,7 +22,10 @@ import { beginRun, cutOff, type Run, takeOver } from "../../state/runner.ts";
 import { type NodeReading, readNode } from "./read-node.ts";
 
 export interface RenewalPorts extends NodeReading {
-  /** The live system's state: a renewal is an operation there, and leaves no trace in the node's. */
+  /**
+   * The live system's state. The renewal is recorded as an operation there and leaves no trace in the installed node's
+   * state.
+   */
   readonly state: State;
   readonly requester: Requester;
   readonly medium: Medium;
@@ -28,7 +34,7 @@ export interface RenewalPorts extends NodeReading {
   readonly report: (message: string) => void;
 }
 
-/** One installation, and what its renewal would do or why there is none. */
+/** An installation found on this machine, with its renewal plan or the reason it cannot be renewed. */
 export interface Offer {
   readonly disks: string;
   readonly plan: Result<Omit<RenewalPlan, "steps">, AppError>;
@@ -36,36 +42,46 @@ export interface Offer {
 
 export interface Renewed {
   readonly node: string;
-  /** False: all was as the renewal would have left it. */
+  /** False if the installation was already up to date and nothing was written. */
   readonly isChanged: boolean;
 }
 
-/** Writes nothing. */
+/** Lists the installations on this machine with their renewal plans, without writing to their disks. */
 export const listOffers = (ports: RenewalPorts): Promise<Result<readonly Offer[], AppError>> =>
-  alone(ports, async () => {
+  runExclusively(ports, async () => {
     const inventory = await ports.readInventory();
     if (!inventory.ok) return inventory;
-    const offers: Offer[] = [];
+    const candidates: Offer[] = [];
     for (const each of findInstallations(inventory.value))
-      offers.push({ disks: describeDisks(each.disks), plan: await planFor(ports, each, inventory.value) });
-    return ok(offers);
+      candidates.push({
+        disks: describeDisks(each.disks),
+        plan: await planForInstallation(ports, each, inventory.value),
+      });
+    return ok(candidates);
   });
 
-/** `name`: as `selectInstallation` takes it. `agreed`: the summary that somebody was shown. */
+/**
+ * Renews the installation that `name` selects (see `selectInstallation`). If `confirmedSummary` is given, the plan must
+ * still match that summary, which the user confirmed.
+ */
 export const renew = (
   ports: RenewalPorts,
   name: string,
-  agreed?: readonly string[],
-): Promise<Result<Renewed, AppError>> => alone(ports, (run) => carryOut(ports, run, name, agreed));
+  confirmedSummary?: readonly string[],
+): Promise<Result<Renewed, AppError>> =>
+  runExclusively(ports, (run) => executeRenewal(ports, run, name, confirmedSummary));
 
-/** Looking too: each terminal has a menu, and an ESP that another one has mounted would pass for one that is lost. */
-async function alone<T>(
+/**
+ * Runs `work` as the only operation. Inspection needs this too, because every terminal has its own menu and an ESP
+ * mounted by another menu would look lost.
+ */
+async function runExclusively<T>(
   { host, state, medium, requester }: RenewalPorts,
   work: (run: Run) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
-  const cut = cutOff(state).find(({ kind }) => kind === "renew");
+  const interrupted = cutOff(state).find(({ kind }) => kind === "renew");
   const runner = { host, state, version: medium.version };
-  const run = cut === undefined ? beginRun(runner, "renew", requester) : ok(takeOver(runner, cut.id));
+  const run = interrupted === undefined ? beginRun(runner, "renew", requester) : ok(takeOver(runner, interrupted.id));
   if (!run.ok) return fail("busy", inTheWay(run.error));
   await releaseMounts(host);
   const done = await work(run.value);
@@ -74,20 +90,20 @@ async function alone<T>(
   return done;
 }
 
-async function carryOut(
+async function executeRenewal(
   ports: RenewalPorts,
   run: Run,
   name: string,
-  agreed?: readonly string[],
+  confirmedSummary?: readonly string[],
 ): Promise<Result<Renewed, AppError>> {
   const { host, state, report } = ports;
-  const planned = await prepare(ports, name, agreed);
+  const planned = await prepareRenewal(ports, name, confirmedSummary);
   if (!planned.ok)
     return err(
       appError(planned.error.code, "the renewal is refused, and nothing was written", { cause: planned.error }),
     );
   const { steps, node, summary } = planned.value;
-  if (agreed === undefined) for (const line of summary) report(line);
+  if (confirmedSummary === undefined) for (const line of summary) report(line);
   run.plan(steps);
   let isChanged = false;
   const done = await execute(steps, ports.executors, {
@@ -107,28 +123,29 @@ async function carryOut(
   return done.ok ? ok({ node, isChanged }) : done;
 }
 
-async function prepare(
+async function prepareRenewal(
   ports: RenewalPorts,
   name: string,
-  agreed?: readonly string[],
+  confirmedSummary?: readonly string[],
 ): Promise<Result<RenewalPlan, AppError>> {
   const { host } = ports;
   const inventory = await ports.readInventory();
   if (!inventory.ok) return inventory;
   const chosen = selectInstallation(findInstallations(inventory.value), name);
   if (!chosen.ok) return chosen;
-  // What a try whose process died has left running.
+  // Stop any arrays that an earlier, crashed attempt left running.
   const arrays = chosen.value.disks.flatMap(({ users }) =>
     users.filter(({ kind, isBusy }) => kind === "md" && !isBusy),
   );
   const stopped = await stopArrays(host, [...new Set(arrays.map((array) => `/dev/${array.name}`))]);
   if (!stopped.ok) return stopped;
-  const plan = await planFor(ports, chosen.value, inventory.value);
-  if (!plan.ok || agreed === undefined || plan.value.summary.join("\n") === agreed.join("\n")) return plan;
+  const plan = await planForInstallation(ports, chosen.value, inventory.value);
+  if (!plan.ok || confirmedSummary === undefined || plan.value.summary.join("\n") === confirmedSummary.join("\n"))
+    return plan;
   return fail("changed", "the disks are no longer as they were shown", { details: plan.value.summary });
 }
 
-async function planFor(
+async function planForInstallation(
   ports: RenewalPorts,
   installation: Installation,
   inventory: Inventory,
@@ -136,6 +153,9 @@ async function planFor(
   const { host, medium } = ports;
   const usable = checkDisks(installation, inventory);
   if (!usable.ok) return usable;
-  const seen = await lookAt({ host, image: medium.image, readNode: (device) => readNode(ports, device) }, installation);
-  return seen.ok ? planRenewal(seen.value, medium, host.clock.nowMs()) : seen;
+  const inspection = await lookAt(
+    { host, image: medium.image, readNode: (device) => readNode(ports, device) },
+    installation,
+  );
+  return inspection.ok ? planRenewal(inspection.value, medium, host.clock.nowMs()) : inspection;
 }

@@ -1,4 +1,4 @@
-/** A live system that was started with `corium.renew=` renews that installation, and does nothing else. */
+/** Handles `corium.renew=`: a live system booted with it renews the named installation and does nothing else. */
 import { renewExecutors } from "../../provision/renew/run-steps.ts";
 import { openState } from "../../state/open.ts";
 import { renew } from "./renew-system.ts";
@@ -6,7 +6,7 @@ import type { BootstrapServices } from "./bootstrap-services.ts";
 import { readMedium } from "./install.ts";
 import { failed, type Outcome } from "./run-operation.ts";
 
-/** Only a renewal that wrote something restarts the machine: so one that starts the medium again does not go round. */
+/** Reboots only if the renewal wrote something, so a machine that boots the same media again does not loop. */
 export async function renewFromLive(services: BootstrapServices, name: string): Promise<Outcome> {
   const { host, reporter, version } = services;
   const report = (message: string): void => reporter.say({ state: "running", message });
@@ -18,7 +18,7 @@ export async function renewFromLive(services: BootstrapServices, name: string): 
       ...services,
       medium: medium.value,
       executors: renewExecutors(),
-      openState: async (of) => openState(of),
+      openState: async (statePaths) => openState(statePaths),
       report,
       requester: { kind: "document" },
     },

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { createReporter } from "./reporter.ts";
 
-test("the journal said 'warning: warning:' of a finding", async () => {
+test("does not repeat the 'warning:' prefix of a finding", async () => {
   const lines: string[] = [];
   const reporter = createReporter(fakeHost().files, "/run/corium", "bootstrap", (line) => lines.push(line));
   reporter.warn("warning: role: little memory");

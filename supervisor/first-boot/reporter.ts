@@ -1,16 +1,16 @@
 /**
- * Where bootstrap says what it does: the status file of the consoles and, once there is one, the operation. Status
- * writes are queued, so that the synchronous callbacks of the step engine keep their order.
+ * Reports bootstrap progress to the log and to the status file that the consoles read. Status writes are queued so that
+ * the step engine's synchronous callbacks are written in order.
  */
 import type { Files } from "../../lib/core/ports.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { bootstrapStatusPath, writeBootstrapStatus, warningLine } from "../node/bootstrap-status.ts";
 
 export interface Reporter {
-  /** Replaces what was said before, warnings aside. */
+  /** Replaces the current status. Earlier warnings are kept. */
   say(status: Omit<BootstrapStatus, "kind" | "warnings">): void;
   warn(message: string): void;
-  /** Everything said is on its way out. */
+  /** Waits until all queued status writes have finished. */
   flush(): Promise<void>;
 }
 
@@ -28,7 +28,7 @@ export function createReporter(
     const text = writeBootstrapStatus(status);
     if (text === last) return;
     last = text;
-    // A console that shows nothing is no reason to stop: the operation has it all.
+    // Ignore a failed write. It only affects the console, and the operation record holds the same information.
     pending = pending
       .then(() => files.write(bootstrapStatusPath(runDir), text, { mode: 0o644 }))
       .catch(() => undefined);
@@ -37,7 +37,7 @@ export function createReporter(
     say(next) {
       const line = next.error?.join("\n") ?? next.message;
       if (line !== undefined && line !== status.message) log(line);
-      for (const place of next.looked ?? []) log(`no document: ${place}`);
+      for (const location of next.looked ?? []) log(`no document: ${location}`);
       status = { ...next, kind, ...(warnings.length === 0 ? {} : { warnings: [...warnings] }) };
       publish();
     },

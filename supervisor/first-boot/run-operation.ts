@@ -1,4 +1,4 @@
-/** One operation of bootstrap: begun or gone on with, its steps and messages recorded, its end told to everybody. */
+/** Runs bootstrap as an operation: starts or resumes it, records its steps and messages, and reports its outcome. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Executors, StepBase } from "../../lib/core/step.ts";
@@ -12,7 +12,7 @@ import { execute } from "../../provision/machine/execute.ts";
 
 const pollMs = 1_000;
 
-/** A failure, and the operation that it is the end of, if one was begun. */
+/** The result of a bootstrap. A failure includes the operation it ends, if one was started. */
 export type Outcome =
   { readonly ok: true } | { readonly ok: false; readonly error: AppError; readonly run?: Run | undefined };
 
@@ -20,22 +20,27 @@ export const failed = (error: AppError, run?: Run): Outcome => ({ ok: false, err
 
 export const IN_SERVICE = { kind: "in-service", severity: "info", message: "this node is in service" } as const;
 
-/** The exit status, once everybody was told. */
+/** Reports a failure to the console, the event log and the operation, and returns the process exit code. */
 export async function concluded(services: BootstrapServices, outcome: Outcome): Promise<number> {
   if (!outcome.ok) failOperation(services, outcome.run, outcome.error);
   await services.reporter.flush();
   return outcome.ok ? 0 : 1;
 }
 
-/** After a power cut the same operation goes on: bootstrap ran once. */
+/**
+ * Starts the operation, or resumes the one that a power loss interrupted, so that the history shows a single bootstrap.
+ */
 export async function beginOperation(
   services: BootstrapServices,
   kind: "bootstrap" | "install",
 ): Promise<Result<Run, AppError>> {
   const { host, state, reporter, signal } = services;
   for (;;) {
-    const cut = cutOff(state).find((operation) => operation.kind === kind);
-    const run = cut === undefined ? beginRun(services, kind, { kind: "document" }) : ok(takeOver(services, cut.id));
+    const interrupted = cutOff(state).find((operation) => operation.kind === kind);
+    const run =
+      interrupted === undefined
+        ? beginRun(services, kind, { kind: "document" })
+        : ok(takeOver(services, interrupted.id));
     if (run.ok) return run;
     reporter.say({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to end` });
     await host.clock.sleep(pollMs, signal);
@@ -44,14 +49,15 @@ export async function beginOperation(
 }
 
 /**
- * The marker is there but power was lost before the operation's end was recorded. The unit of bootstrap does not start
- * any more, so whatever runs next says it: the API when it starts, or bootstrap called by hand.
+ * Marks the bootstrap operation as succeeded if power was lost after the marker file was written but before the
+ * operation was closed. The bootstrap unit no longer starts in that case, so the API daemon calls this at startup, as
+ * does a manual `corium bootstrap`.
  */
 export function endFinishedBootstrap(ports: RunnerPorts): void {
-  const cut = cutOff(ports.state).find(({ kind }) => kind === "bootstrap");
-  if (cut === undefined) return;
-  const run = runOf(ports, cut.id);
-  const last = cut.steps.find(({ state }) => state === "running");
+  const interrupted = cutOff(ports.state).find(({ kind }) => kind === "bootstrap");
+  if (interrupted === undefined) return;
+  const run = runOf(ports, interrupted.id);
+  const last = interrupted.steps.find(({ state }) => state === "running");
   if (last !== undefined) run.onStep(last, "done");
   run.succeed(IN_SERVICE);
 }
@@ -92,11 +98,14 @@ export async function runSteps<S extends StepBase>(
   });
 }
 
-/** Shown with its cause, and not the end: a corrected document, `cctl retry` or the next boot goes on. */
+/**
+ * Reports a failure with its cause. The failure is not final: a corrected document, `cctl retry` or the next boot tries
+ * again.
+ */
 function failOperation(services: BootstrapServices, run: Run | undefined, error: AppError): void {
   const { host, state, reporter } = services;
-  // The machine is going down: the operation is gone on with at the next boot.
-  if (codesOf(error).includes("stopped")) return;
+  // The machine is shutting down, so leave the operation open for the next boot to resume.
+  if (listErrorCodes(error).includes("stopped")) return;
   const atMs = host.clock.nowMs();
   const text = formatError(error);
   const [first = error.message] = text.split("\n");
@@ -105,11 +114,11 @@ function failOperation(services: BootstrapServices, run: Run | undefined, error:
   reporter.say({ state: "failed", error: text.split("\n") });
 }
 
-function codesOf(error: AppError): readonly string[] {
-  return [error.code, ...(error.cause === undefined ? [] : codesOf(error.cause))];
+function listErrorCodes(error: AppError): readonly string[] {
+  return [error.code, ...(error.cause === undefined ? [] : listErrorCodes(error.cause))];
 }
 
-/** Since when this document has been the one that is acted on. */
+/** Stores the document unless it is already the latest, and returns the time since which it has been the active one. */
 export function rememberDocument({ host, state }: BootstrapServices, found: FoundDocument): number {
   const [latest, ...older] = state.documents.list();
   if (latest?.sha256 !== found.sha256) {
@@ -124,5 +133,8 @@ export function rememberDocument({ host, state }: BootstrapServices, found: Foun
   return sinceMs;
 }
 
-/** Decided by an earlier document. A clock that went back makes this false, which only refuses more. */
+/**
+ * Returns true if an earlier document created the intent. If the clock was set back the result may wrongly be false,
+ * which is safe because it only causes more refusals.
+ */
 export const isSuperseded = (intent: Intent, storedAtMs: number): boolean => intent.openedAtMs < storedAtMs;

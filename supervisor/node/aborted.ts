@@ -1,3 +1,3 @@
-/** Resolves once the signal is aborted, at once if it is already. */
+/** Resolves when the signal is aborted, or immediately if it already is. */
 export const aborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())));

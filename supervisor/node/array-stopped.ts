@@ -1,4 +1,7 @@
-/** RAID 5 and 6 arrays of this node that do not run, and what their members say about starting them. */
+/**
+ * Finds this node's stopped RAID 5 and 6 arrays and uses their members' superblocks to determine whether they can be
+ * started.
+ */
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import { sameDisk } from "../../lib/core/disk.ts";
@@ -14,7 +17,7 @@ export const ARRAYS_UNIT = "corium-arrays.service";
 
 export interface StoppedArray extends WantedArray {
   readonly plan: StartPlan;
-  /** Recorded disks on which no superblock of the array was read. */
+  /** The recorded member disks on which no superblock of the array was found. */
   readonly absent: readonly string[];
 }
 
@@ -26,16 +29,19 @@ interface Machine {
 export const isStopped = ({ state }: Pick<ArrayReport, "state">): boolean =>
   state === "missing" || state === "inactive";
 
-/** The boot is still waiting for members, or starting arrays. */
+/** Returns true while the boot process is still waiting for members or starting arrays. */
 export async function isAssembling(host: Host): Promise<boolean> {
   const unit = await host.systemd.status(ARRAYS_UNIT);
   return unit.ok && unit.value.activeState === "activating";
 }
 
-const labelOf = ({ serial, wwn, byPath }: DiskIdentity): string =>
+const formatDiskLabel = ({ serial, wwn, byPath }: DiskIdentity): string =>
   serial === undefined ? (wwn ?? byPath ?? "a disk") : `serial ${serial}`;
 
-/** Only recorded disks are opened, and the one that is taking a member's place: never a clone of a member. */
+/**
+ * Reads the superblocks of a stopped array and plans its start. Only recorded members and a replacement disk in
+ * progress are opened, so a clone of a member is never used.
+ */
 export async function examineStopped(
   { host, state }: Machine,
   array: WantedArray,
@@ -43,17 +49,20 @@ export async function examineStopped(
 ): Promise<StoppedArray | undefined> {
   const replacement = state.replacements.open();
   const disks = [...(array.disks ?? []), ...(replacement?.array === array.name ? [replacement.new] : [])];
-  const here = [...identities].flatMap(([name, identity]) => {
+  const present = [...identities].flatMap(([name, identity]) => {
     const disk = disks.find((one) => sameDisk(one, identity));
-    return disk === undefined ? [] : [{ device: `/dev/${name}`, label: labelOf(disk) }];
+    return disk === undefined ? [] : [{ device: `/dev/${name}`, label: formatDiskLabel(disk) }];
   });
-  const members = await examineMembers(host, array.uuid, here);
+  const members = await examineMembers(host, array.uuid, present);
   const plan = planStart(members);
-  const absent = disks.map(labelOf).filter((label) => !members.some((each) => each.label === label));
+  const absent = disks.map(formatDiskLabel).filter((label) => !members.some((each) => each.label === label));
   return plan === undefined ? undefined : { ...array, plan, absent };
 }
 
-/** The report of an array; where a person can start it, with that and with its members as their superblocks have them. */
+/**
+ * Returns the array's report. If an operator can start the stopped array, the report also says how, and lists the
+ * members according to their superblocks.
+ */
 export async function withAwaitedStart(
   machine: Machine,
   report: ArrayReport,
@@ -63,32 +72,32 @@ export async function withAwaitedStart(
   if (array === undefined || !isStopped(report) || (await isAssembling(machine.host))) return report;
   const plan = (await examineStopped(machine, array, identities))?.plan;
   if (plan === undefined || plan.start === "impossible") return report;
-  const here = [...plan.used, ...plan.stale].map((member) => {
+  const present = [...plan.used, ...plan.stale].map((member) => {
     const { device, isSpare } = member;
     const serial = identities.get(device.replace("/dev/", ""))?.serial;
-    const use = plan.current.includes(member) ? "active" : isSpare ? "spare" : "rebuilding";
-    const state = plan.stale.includes(member) ? "failed" : use;
+    const role = plan.current.includes(member) ? "active" : isSpare ? "spare" : "rebuilding";
+    const state = plan.stale.includes(member) ? "failed" : role;
     return { device, ...(serial === undefined ? {} : { serial }), state } as const;
   });
-  const missing = report.members.filter(({ serial }) => !here.some((each) => each.serial === serial));
+  const missing = report.members.filter(({ serial }) => !present.some((each) => each.serial === serial));
   return {
     ...report,
     state: "inactive",
     active: plan.current.length,
     expected: plan.expected,
-    members: [...here, ...missing],
+    members: [...present, ...missing],
     awaitsStart: plan.start,
   };
 }
 
-/** For so long after a boot an array that is not there yet may still be waited for (corium-arrays.service). */
-const BOOT_MS = 150_000;
+/** For this long after boot, corium-arrays.service may still be waiting for an array to appear. */
+const BOOT_ASSEMBLY_WINDOW_MS = 150_000;
 
 export const wantedArray = ({ name, uuid, disks }: OwnedStorage): WantedArray => ({ name, uuid, disks });
 
-/** The boot has started the arrays that it could. */
+/** Returns true once the boot process has started all the arrays that it could. */
 export async function isStarted(host: Host): Promise<boolean> {
   const unit = await host.systemd.status(ARRAYS_UNIT);
-  if (host.clock.monotonicMs() > BOOT_MS) return !unit.ok || unit.value.activeState !== "activating";
+  if (host.clock.monotonicMs() > BOOT_ASSEMBLY_WINDOW_MS) return !unit.ok || unit.value.activeState !== "activating";
   return unit.ok && (unit.value.activeState === "active" || unit.value.activeState === "failed");
 }

@@ -1,7 +1,7 @@
-/** The hold of a node on another board, in words. */
+/** Defines the messages for a node that holds back k0s because its disk was booted in a different machine. */
 import type { AppError } from "../../lib/core/app-error.ts";
 
-/** System UUIDs of the two boards. */
+/** The system UUIDs of the machine that the disk last ran in and the machine it runs in now. */
 export interface OtherBoard {
   readonly recorded: string;
   readonly found: string;
@@ -13,9 +13,9 @@ export const describeHold = ({ recorded, found }: OtherBoard): string =>
 export const WAYS_ON =
   "if the node moved here and runs nowhere else: `cctl moved NODE`; if this is a clone: `cctl reset NODE --clone` makes it new; the key b of the console does either";
 
-export const heldError = (board: OtherBoard): AppError => ({
+export const heldError = (change: OtherBoard): AppError => ({
   code: "other-board",
-  message: describeHold(board),
+  message: describeHold(change),
   hint: WAYS_ON,
 });
 

@@ -1,6 +1,7 @@
 /**
- * A node whose disk was started on another board. The initramfs compares and holds back (`corium_board`); here the hold is
- * read, and ended for a node that moved. A clone ends it by a reset. See docs/adr/0420-board-identity.md.
+ * Handles a node whose disk was booted in a different machine. The initramfs (`corium_board`) detects this and holds
+ * back k0s. This file reads that hold and releases it for a node that was moved. A clone releases it with a reset. See
+ * docs/adr/0420-board-identity.md.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
@@ -13,28 +14,33 @@ type Files = Pick<Host, "files">;
 
 const UNKNOWN = "unknown";
 
-/** `undefined`: the node is not held. As for the units, the file's presence decides, whatever it holds. */
+/**
+ * Returns undefined if the node is not on hold. As for the systemd units, only the existence of the file matters, not
+ * its content.
+ */
 export async function readOtherBoard({ files }: Files, paths: Paths): Promise<OtherBoard | undefined> {
-  const there = await files.stat(paths.otherBoard);
-  if (!there.ok || there.value === null) return undefined;
+  const stat = await files.stat(paths.otherBoard);
+  if (!stat.ok || stat.value === null) return undefined;
   const text = await files.readText(paths.otherBoard, { maxBytes: 4096 });
   const [recorded = UNKNOWN, found = UNKNOWN] = (text.ok ? text.value : "").match(/[0-9a-f-]{36}/g) ?? [];
   return { recorded, found };
 }
 
-/** One atomic write, which the next boot completes with the serial numbers. The hold lasts until then. */
+/**
+ * Records the move in one atomic write. The next boot adds the serial numbers, and the hold stays in place until then.
+ */
 export async function recordMove(host: Files, paths: Paths): Promise<Result<OtherBoard, AppError>> {
-  const board = await readOtherBoard(host, paths);
-  if (board === undefined) return { ok: false, error: NOT_HELD };
+  const change = await readOtherBoard(host, paths);
+  if (change === undefined) return { ok: false, error: NOT_HELD };
   if (await isResetting(host, paths))
     return fail("resetting", "a reset of this machine has begun", { hint: "wait for it; a restart goes on with it" });
-  const written = await host.files.write(paths.board, `uuid=${board.found}\nstanding=moved\n`, { mode: 0o600 });
-  return written.ok ? ok(board) : written;
+  const written = await host.files.write(paths.board, `uuid=${change.found}\nstanding=moved\n`, { mode: 0o600 });
+  return written.ok ? ok(change) : written;
 }
 
 export async function restartMoved({ exec }: Pick<Host, "exec">): Promise<Result<void, AppError>> {
-  const ran = await exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
-  if (ran.exitCode === 0) return ok(undefined);
+  const result = await exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
+  if (result.exitCode === 0) return ok(undefined);
   return fail("reboot", "the move is recorded, but systemctl could not restart the machine", {
     hint: "switch it off and on",
   });

@@ -1,4 +1,7 @@
-/** `corium bootstate`: which slot boots. Also called by RAUC as its custom boot loader backend. */
+/**
+ * Entry point of `corium bootstate`, which shows and sets the slot to boot. RAUC also calls it as its custom bootloader
+ * backend.
+ */
 import { z } from "zod";
 import { realHost } from "../../lib/host/real.ts";
 import { parseRequest } from "../../boot/bootstate.ts";
@@ -13,7 +16,7 @@ const USAGE = `usage: corium bootstate show | get-primary | get-current | mark-g
        corium bootstate get-state A|B | set-primary A|B | set-state A|B good|bad
 `;
 
-/** The part of BootFacts that is decided upon. */
+/** Validates the fields of `BootFacts` that this command depends on. */
 const factsSchema = z.object({
   mode: z.enum(["live", "disk"]),
   slot: z.enum(["A", "B"]).optional(),
@@ -51,11 +54,11 @@ export const bootstateCommand: Command = async (argv, io) => {
     io.err(`corium: ${text.ok ? `${path} is not what the initramfs writes` : formatError(text.error)}\n`);
     return 1;
   }
-  const done = await bootState(host, facts, request);
-  if (!done.ok) {
-    io.err(`corium: ${formatError(done.error)}\n`);
+  const result = await bootState(host, facts, request);
+  if (!result.ok) {
+    io.err(`corium: ${formatError(result.error)}\n`);
     return 1;
   }
-  io.out(done.value);
+  io.out(result.value);
   return 0;
 };

@@ -10,7 +10,7 @@ const facts: BootFacts = {
   partUuids: { esp: "1", boot: "2", root: "3", state: "4", data: "5" },
 };
 
-test("everything that decides which ESPs are written is read from what the initramfs wrote", () => {
+test("parses all boot facts that determine which ESPs are written", () => {
   expect(readFacts(JSON.stringify({ ...facts, rootHash: "ab" }))).toEqual(facts);
   const { isMirrored: _, ...plain } = facts;
   expect(readFacts(JSON.stringify(plain))).toEqual(plain);

@@ -1,4 +1,4 @@
-/** The other process: whether it may be disturbed, and how it is set going. */
+/** Lets the daemon read the state of the bootstrap process and restart it when that is safe. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -11,15 +11,15 @@ export const BOOTSTRAP_UNIT = "corium-bootstrap.service";
 
 const SETTLE_MS = 120_000;
 const POLL_MS = 500;
-/** From the start to the first sign of the process, on a slow machine. */
-const BEGIN_MS = 10_000;
-const BEGIN_POLL_MS = 100;
-/** From its start to its first word: on a slow machine that has just shown its claim code. */
-const FIRST_WORD_MS = 60_000;
+/** How long a slow machine may take from starting the unit to the first sign of the process. */
+const START_TIMEOUT_MS = 10_000;
+const START_POLL_MS = 100;
+/** How long bootstrap may take to write its first status on a slow machine that has just shown its claim code. */
+const FIRST_STATUS_TIMEOUT_MS = 60_000;
 
 export interface BootstrapControl {
   state(): Promise<BootstrapStatus["state"]>;
-  /** As `state`, but one that has begun and said nothing yet is given time to say whether it waits. */
+  /** Works like `state`, but first waits for a newly started bootstrap to write its first status. */
   settled(): Promise<BootstrapStatus["state"]>;
   read(): Promise<BootstrapStatus | undefined>;
   poke(): Promise<Result<void, AppError>>;
@@ -34,33 +34,35 @@ export function bootstrapControl(host: Host, paths: Paths): BootstrapControl {
     const status = await host.systemd.status(BOOTSTRAP_UNIT);
     return status.ok && status.value.activeState === "activating";
   };
-  const startAgain = async (): Promise<Result<void, AppError>> => {
-    // RemainAfterExit: a start of the active unit would do nothing.
+  const restart = async (): Promise<Result<void, AppError>> => {
+    // Stop the unit first. It uses RemainAfterExit, so starting it while it is active would do nothing.
     const stopped = await host.systemd.stop(BOOTSTRAP_UNIT);
     if (!stopped.ok) return stopped;
-    // What the one before said would pass for the new one's word: a document could come that it has read past already.
-    const forgotten = await host.files.remove(bootstrapStatusPath(paths.runDir));
-    if (!forgotten.ok) return forgotten;
+    // Remove the previous run's status. It could be mistaken for the new run's, and a document could then be accepted
+    // after the new run has already looked for one.
+    const removed = await host.files.remove(bootstrapStatusPath(paths.runDir));
+    if (!removed.ok) return removed;
     const started = await host.systemd.start(BOOTSTRAP_UNIT, { noBlock: true });
     if (!started.ok) return started;
-    const endMs = host.clock.monotonicMs() + BEGIN_MS;
-    while (host.clock.monotonicMs() < endMs && !(await isActivating()) && (await read()) === undefined) {
-      await host.clock.sleep(BEGIN_POLL_MS);
+    const deadlineMs = host.clock.monotonicMs() + START_TIMEOUT_MS;
+    while (host.clock.monotonicMs() < deadlineMs && !(await isActivating()) && (await read()) === undefined) {
+      await host.clock.sleep(START_POLL_MS);
     }
     return ok(undefined);
   };
   /**
-   * Bootstrap polls for claims and documents while it waits, and is not stopped while it works. But it may have looked just
-   * before there was anything to see, and be on its way out: idle, or with the failure of the document before.
+   * Restarts bootstrap if it exits without having seen the new claim or document. Bootstrap polls for both while it
+   * waits and must not be stopped while it works. But it may have checked just too early and be about to exit, either
+   * idle or with the previous document's failure.
    */
-  const startUnlessSeen = async (): Promise<void> => {
-    const endMs = host.clock.monotonicMs() + SETTLE_MS;
+  const restartIfInputMissed = async (): Promise<void> => {
+    const deadlineMs = host.clock.monotonicMs() + SETTLE_MS;
     let isFailing = false;
-    while (host.clock.monotonicMs() < endMs) {
+    while (host.clock.monotonicMs() < deadlineMs) {
       const isRunning = await isActivating();
       const status = await read();
       if (!isRunning) {
-        if (status === undefined || status.state === "idle" || isFailing) await startAgain();
+        if (status === undefined || status.state === "idle" || isFailing) await restart();
         return;
       }
       if (status?.state === "waiting" || status?.state === "running") return;
@@ -70,7 +72,7 @@ export function bootstrapControl(host: Host, paths: Paths): BootstrapControl {
   };
   const state: BootstrapControl["state"] = async () => {
     const [status, isRunning] = await Promise.all([read(), isActivating()]);
-    // Bootstrap has begun and not said anything yet: that is no time to disturb it.
+    // A bootstrap that has started but not yet written a status counts as running and must not be interrupted.
     if (status === undefined) return isRunning ? "running" : "idle";
     const isStale = !isRunning && (status.state === "running" || status.state === "waiting");
     return isStale ? "failed" : status.state;
@@ -79,15 +81,15 @@ export function bootstrapControl(host: Host, paths: Paths): BootstrapControl {
     read,
     state,
     async settled() {
-      const endMs = host.clock.monotonicMs() + FIRST_WORD_MS;
-      while (host.clock.monotonicMs() < endMs && (await read()) === undefined && (await isActivating())) {
+      const deadlineMs = host.clock.monotonicMs() + FIRST_STATUS_TIMEOUT_MS;
+      while (host.clock.monotonicMs() < deadlineMs && (await read()) === undefined && (await isActivating())) {
         await host.clock.sleep(POLL_MS);
       }
       return state();
     },
     async poke() {
-      if (!(await isActivating())) return startAgain();
-      void startUnlessSeen();
+      if (!(await isActivating())) return restart();
+      void restartIfInputMissed();
       return ok(undefined);
     },
   };

@@ -1,6 +1,6 @@
 /**
- * What bootstrap is doing right now, in `/run/corium/bootstrap.json`: for consoles, also while the API is off or not
- * up yet. The record that lasts is the operation in the database.
+ * Defines `/run/corium/bootstrap.json`, which holds bootstrap's current status. Consoles read it, even if the API is
+ * disabled or not up yet. The permanent record is the operation in the database.
  */
 import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
@@ -8,17 +8,17 @@ import { parseJson } from "../../lib/core/json.ts";
 export const bootstrapStatusPath = (runDir: string): string => `${runDir}/bootstrap.json`;
 
 const schema = z.object({
-  /** `idle`: nothing to do until somebody claims the node or gives it a document. */
+  /** `idle` means that bootstrap has nothing to do until the node is claimed or given a document. */
   state: z.enum(["idle", "waiting", "running", "failed", "done"]),
-  /** `install` on a live system, `bootstrap` from disk. */
+  /** The kind is `install` on a live system and `bootstrap` when booted from disk. */
   kind: z.enum(["install", "bootstrap"]),
   step: z.object({ id: z.string(), title: z.string() }).optional(),
-  /** What it is doing or waiting for. */
+  /** Describes what bootstrap is doing or waiting for. */
   message: z.string().optional(),
-  /** Why it failed: the chain on the first line, details and hints below. */
+  /** The failure as lines of text: first the error chain, then details and hints. */
   error: z.array(z.string()).optional(),
   warnings: z.array(z.string()).optional(),
-  /** Without a document: places where none was, each with its reason. */
+  /** If no document was found, the locations that were searched, each with the reason it had none. */
   looked: z.array(z.string()).readonly().optional(),
 });
 
@@ -26,10 +26,10 @@ export type BootstrapStatus = z.infer<typeof schema>;
 
 export const writeBootstrapStatus = (status: BootstrapStatus): string => `${JSON.stringify(status)}\n`;
 
-/** A torn or foreign file is no status; nobody may crash over it. */
+/** Returns undefined for a partly written or unrelated file, so that readers never crash on it. */
 export function parseBootstrapStatus(text: string): BootstrapStatus | undefined {
   return schema.safeParse(parseJson(text)).data;
 }
 
-/** One of `warnings` as it is shown. Those that were findings say already what they are. */
+/** Prefixes a message with "warning: " unless it already has that prefix, as formatted findings do. */
 export const warningLine = (text: string): string => `warning: ${text.replace(/^warning: /, "")}`;

@@ -14,7 +14,7 @@ import { type CertificateEnd, DAY_MS, readCertificateEnds, tellEnds } from "./ce
 import { openServerIdentity } from "./server-identity.ts";
 
 const paths = nodePaths();
-const BORN_MS = Date.UTC(2026, 0, 1);
+const CREATED_MS = Date.UTC(2026, 0, 1);
 const YEAR_MS = 365 * DAY_MS;
 let authority: KeyPair;
 let leaf: KeyPair;
@@ -23,14 +23,14 @@ const mintLeaf = (nowMs: number): Promise<KeyPair> =>
   issueClient({ authority, name: "x", role: "admin", nowMs, lifetimeMs: YEAR_MS, random: realRandom });
 
 beforeAll(async () => {
-  authority = await mintAuthority({ commonName: "ca", nowMs: BORN_MS, random: realRandom });
-  leaf = await mintLeaf(BORN_MS);
+  authority = await mintAuthority({ commonName: "ca", nowMs: CREATED_MS, random: realRandom });
+  leaf = await mintLeaf(CREATED_MS);
 });
 
-/** A controller with a kubelet, claimed, as it was made on BORN_MS. */
-async function node(nowMs: number) {
+/** Creates a claimed controller with a kubelet, whose certificates were issued at `CREATED_MS`. */
+async function createNode(nowMs: number) {
   const host = fakeHost({
-    nowMs: BORN_MS,
+    nowMs: CREATED_MS,
     files: {
       "/var/lib/k0s/pki/ca.crt": authority.certificate,
       "/var/lib/k0s/pki/ca.key": authority.privateKey,
@@ -48,11 +48,11 @@ async function node(nowMs: number) {
   return { host, state, read: () => readCertificateEnds(host, paths, state), say: () => undefined };
 }
 
-const daysBefore = (days: number): number => BORN_MS + YEAR_MS - days * DAY_MS + 1000;
+const daysBefore = (days: number): number => CREATED_MS + YEAR_MS - days * DAY_MS + 1000;
 
-describe("certificates and their ends", () => {
-  test("every certificate is found, with what its end means; one that is half written is left out", async () => {
-    const { read } = await node(BORN_MS);
+describe("certificate expiry", () => {
+  test("finds every certificate with its kind and skips a partly written one", async () => {
+    const { read } = await createNode(CREATED_MS);
     const ends = await read();
     expect(ends.map(({ name, kind }) => `${name}: ${kind}`)).toEqual([
       "api: api",
@@ -66,85 +66,86 @@ describe("certificates and their ends", () => {
     expect(JSON.stringify(ends)).not.toContain("PRIVATE");
   });
 
-  test("off for thirteen months: k0s's have ended and say that its start renews them, the API's and the CA's have not", async () => {
-    const nowMs = BORN_MS + 396 * DAY_MS;
-    const { read } = await node(nowMs);
+  test("after thirteen months powered off, reports only the k0s and kubelet certificates as expired, with renewal hints", async () => {
+    const nowMs = CREATED_MS + 396 * DAY_MS;
+    const { read } = await createNode(nowMs);
     const ended = (await read()).filter(({ notAfterMs }) => notAfterMs <= nowMs);
-    const told = tellEnds(ended, nowMs);
-    expect(told).toHaveLength(2);
-    expect(told[0]).toBe(
+    const messages = tellEnds(ended, nowMs);
+    expect(messages).toHaveLength(2);
+    expect(messages[0]).toBe(
       "k0s admin, k0s server, etcd peer: ended on 2027-01-01; k0s renews it when it starts: `cctl restart NODE k0scontroller`",
     );
-    expect(told[1]).toStartWith("kubelet client: ended on 2027-01-01; the kubelet renews it by itself");
+    expect(messages[1]).toStartWith("kubelet client: ended on 2027-01-01; the kubelet renews it by itself");
   });
 
-  test("60, 30 and 7 days before, and at the end, it is an event, once each, also over restarts", async () => {
-    const made = await node(daysBefore(61));
-    const heard = async (nowMs: number): Promise<readonly string[]> => {
-      const before = made.state.events.last().length;
-      made.host.setNow(nowMs);
+  test("emits one event each at 60, 30 and 7 days before expiry and at expiry, even across restarts", async () => {
+    const fixture = await createNode(daysBefore(61));
+    const eventsAt = async (nowMs: number): Promise<readonly string[]> => {
+      const before = fixture.state.events.last().length;
+      fixture.host.setNow(nowMs);
       const stop = new AbortController();
-      // Three looks of a daemon that is then restarted.
-      const until = made.host.clock.monotonicMs() + 3 * 3_600_000;
+      // Let the daemon poll three times before it is restarted.
+      const until = fixture.host.clock.monotonicMs() + 3 * 3_600_000;
       const sleep = async (ms: number): Promise<void> => {
-        await made.host.clock.sleep(ms);
-        made.host.setNow(nowMs);
-        if (made.host.clock.monotonicMs() > until) stop.abort();
+        await fixture.host.clock.sleep(ms);
+        fixture.host.setNow(nowMs);
+        if (fixture.host.clock.monotonicMs() > until) stop.abort();
       };
-      await certificateWatcher({ ...made, host: { ...made.host, clock: { ...made.host.clock, sleep } } }).watch(
-        stop.signal,
-      );
-      const events = made.state.events.last().slice(before);
+      await certificateWatcher({
+        ...fixture,
+        host: { ...fixture.host, clock: { ...fixture.host.clock, sleep } },
+      }).watch(stop.signal);
+      const events = fixture.state.events.last().slice(before);
       return events.map(({ severity, message }) => `${severity} ${message.split(";")[0]}`);
     };
     const k0s = "certificate k0s admin, k0s server, etcd peer";
-    expect(await heard(daysBefore(61))).toEqual([]);
-    expect(await heard(daysBefore(60))).toEqual([`warning ${k0s}: ends on 2027-01-01, in 59 days`]);
-    expect(await heard(daysBefore(40))).toEqual([]);
-    expect(await heard(daysBefore(30))).toEqual([
+    expect(await eventsAt(daysBefore(61))).toEqual([]);
+    expect(await eventsAt(daysBefore(60))).toEqual([`warning ${k0s}: ends on 2027-01-01, in 59 days`]);
+    expect(await eventsAt(daysBefore(40))).toEqual([]);
+    expect(await eventsAt(daysBefore(30))).toEqual([
       `warning ${k0s}: ends on 2027-01-01, in 29 days`,
       "warning certificate kubelet client: ends on 2027-01-01, in 29 days",
     ]);
-    expect((await heard(daysBefore(7))).map((line) => line.split(" ")[0])).toEqual(["error", "error"]);
-    expect((await heard(daysBefore(0)))[0]).toBe(`error ${k0s}: ended on 2027-01-01`);
-    expect(await heard(daysBefore(-1))).toEqual([]);
-    // k0s was restarted: the next year's are other certificates.
+    expect((await eventsAt(daysBefore(7))).map((line) => line.split(" ")[0])).toEqual(["error", "error"]);
+    expect((await eventsAt(daysBefore(0)))[0]).toBe(`error ${k0s}: ended on 2027-01-01`);
+    expect(await eventsAt(daysBefore(-1))).toEqual([]);
+    // Simulate a k0s restart, which issues new certificates for the next year.
     const next = await mintLeaf(daysBefore(-1));
     for (const name of ["admin", "server", "etcd/peer"])
-      made.host.put(`/var/lib/k0s/pki/${name}.crt`, next.certificate);
-    expect(await heard(daysBefore(-2))).toEqual([]);
-    expect((await heard(daysBefore(-2) + YEAR_MS - 50 * DAY_MS))[0]).toStartWith(`warning ${k0s}: ends on 2028`);
+      fixture.host.put(`/var/lib/k0s/pki/${name}.crt`, next.certificate);
+    expect(await eventsAt(daysBefore(-2))).toEqual([]);
+    expect((await eventsAt(daysBefore(-2) + YEAR_MS - 50 * DAY_MS))[0]).toStartWith(`warning ${k0s}: ends on 2028`);
   });
 
-  test("a machine that starts after a year hears nothing of what k0s is about to renew", async () => {
-    const made = await node(BORN_MS + 2 * YEAR_MS);
+  test("does not warn at boot about expired certificates that k0s is about to renew", async () => {
+    const fixture = await createNode(CREATED_MS + 2 * YEAR_MS);
     const stop = new AbortController();
     const sleeps: number[] = [];
     const sleep = async (ms: number): Promise<void> => {
       sleeps.push(ms);
       if (sleeps.length === 1) {
-        const next = await mintLeaf(made.host.clock.nowMs());
+        const next = await mintLeaf(fixture.host.clock.nowMs());
         for (const path of ["pki/admin.crt", "pki/server.crt", "pki/etcd/peer.crt"])
-          made.host.put(`/var/lib/k0s/${path}`, next.certificate);
-        made.host.drop("/var/lib/k0s/kubelet/pki/kubelet-client-current.pem");
+          fixture.host.put(`/var/lib/k0s/${path}`, next.certificate);
+        fixture.host.drop("/var/lib/k0s/kubelet/pki/kubelet-client-current.pem");
       } else stop.abort();
     };
-    await certificateWatcher({ ...made, host: { ...made.host, clock: { ...made.host.clock, sleep } } }).watch(
+    await certificateWatcher({ ...fixture, host: { ...fixture.host, clock: { ...fixture.host.clock, sleep } } }).watch(
       stop.signal,
     );
     expect(sleeps[0]).toBeGreaterThan(600_000);
-    expect(made.state.events.last()).toEqual([]);
+    expect(fixture.state.events.last()).toEqual([]);
   });
 
-  test("one that was off from 61 days before to 5 days before hears of it once", () => {
-    const end: CertificateEnd = { name: "operator CA", kind: "operator-ca", notAfterMs: BORN_MS };
-    const { events, told } = decideCertificates({}, [end], BORN_MS - 5 * DAY_MS);
+  test("emits only one event if the node was off from 61 to 5 days before expiry", () => {
+    const end: CertificateEnd = { name: "operator CA", kind: "operator-ca", notAfterMs: CREATED_MS };
+    const { events, told } = decideCertificates({}, [end], CREATED_MS - 5 * DAY_MS);
     expect(events).toHaveLength(1);
     expect(events[0]?.message).toContain("pin a new operator CA at its console");
-    expect(decideCertificates(told, [end], BORN_MS - 4 * DAY_MS).events).toEqual([]);
+    expect(decideCertificates(told, [end], CREATED_MS - 4 * DAY_MS).events).toEqual([]);
   });
 
-  test("status text shows those of the next sixty days, alike ones in one line; metrics have all", () => {
+  test("groups certificates that expire within 60 days in the status text, and lists all of them in the metrics", () => {
     const one = { notAfter: "2027-01-01T00:00:00.000Z", daysLeft: 12, renewal: "k0s renews it when it starts" };
     const answer = {
       hostname: "n1",
@@ -172,8 +173,8 @@ describe("certificates and their ends", () => {
   });
 });
 
-test("a node without a claim and without k0s names its own certificate alone", async () => {
-  const host = fakeHost({ nowMs: BORN_MS });
+test("lists only the API certificate on an unclaimed node without k0s", async () => {
+  const host = fakeHost({ nowMs: CREATED_MS });
   await openServerIdentity(host, paths, "n1");
   const state: Pick<State, "claim"> = memoryState();
   expect((await readCertificateEnds(host, paths, state)).map(({ name }) => name)).toEqual(["api"]);

@@ -1,4 +1,7 @@
-/** Every certificate that this node lives by, and when it ends: read from their files, nobody is asked. */
+/**
+ * Reads the expiry date of every certificate that this node depends on. It uses only local files and makes no network
+ * requests.
+ */
 import { readCertificates } from "../../config/certificate.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
@@ -6,18 +9,18 @@ import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
 
-/** Who renews it, and when, decides what somebody has to do about its end. */
+/** Classifies a certificate by who renews it and when, which determines what an operator must do before it expires. */
 export type CertificateKind = "api" | "operator-ca" | "k0s" | "cluster-ca" | "kubelet";
 
 export interface CertificateEnd {
-  /** Once on a node: `k0s server`, `etcd peer`, `kubelet client`, `api`, `operator CA`. */
+  /** A name that is unique on the node, such as `k0s server`, `etcd peer`, `kubelet client`, `api` or `operator CA`. */
   readonly name: string;
   readonly kind: CertificateKind;
   readonly path?: string;
   readonly notAfterMs: number;
 }
 
-/** What there is to know, or to do, about the end of one of this kind. */
+/** For each kind of certificate, explains how it is renewed or what to do when it expires. */
 export const RENEWAL: Readonly<Record<CertificateKind, string>> = {
   api: "clients pin it and do not look at its end",
   "operator-ca": "nobody can command this node over the network afterwards: pin a new operator CA at its console",
@@ -30,7 +33,7 @@ export const RENEWAL: Readonly<Record<CertificateKind, string>> = {
 const MAX_BYTES = 64 * 1024;
 const KUBELET = `${K0S_DATA}/kubelet/pki`;
 
-/** What can't be read is left out: k0s may be writing it. */
+/** Skips any certificate that cannot be read, because k0s may be writing it. */
 export async function readCertificateEnds(
   host: Host,
   paths: Pick<Paths, "apiDir">,
@@ -40,9 +43,9 @@ export async function readCertificateEnds(
   const add = (name: string, kind: CertificateKind, pem: string, path?: string): void => {
     const [certificate] = readCertificates(pem);
     if (certificate === undefined) return;
-    const isOfCluster = kind === "k0s" && certificate.isCa;
-    const place = path === undefined ? {} : { path };
-    found.push({ name, kind: isOfCluster ? "cluster-ca" : kind, notAfterMs: certificate.validToMs, ...place });
+    const isClusterCa = kind === "k0s" && certificate.isCa;
+    const pathField = path === undefined ? {} : { path };
+    found.push({ name, kind: isClusterCa ? "cluster-ca" : kind, notAfterMs: certificate.validToMs, ...pathField });
   };
   const addFile = async (name: string, kind: CertificateKind, path: string): Promise<void> => {
     const pem = await host.files.readText(path, { maxBytes: MAX_BYTES });
@@ -51,13 +54,13 @@ export async function readCertificateEnds(
   await addFile("api", "api", `${paths.apiDir}/server.pem`);
   const claim = state.claim.get();
   if (claim !== undefined) add("operator CA", "operator-ca", claim.operatorCA);
-  for (const [owner, folder] of [
+  for (const [owner, directory] of [
     ["k0s", `${K0S_DATA}/pki`],
     ["etcd", `${K0S_DATA}/pki/etcd`],
   ] as const) {
-    const names = await host.files.list(folder);
+    const names = await host.files.list(directory);
     for (const file of names.ok ? names.value.filter((each) => each.endsWith(".crt")) : []) {
-      await addFile(`${owner} ${file.slice(0, -4)}`, "k0s", `${folder}/${file}`);
+      await addFile(`${owner} ${file.slice(0, -4)}`, "k0s", `${directory}/${file}`);
     }
   }
   await addFile("kubelet client", "kubelet", `${KUBELET}/kubelet-client-current.pem`);
@@ -67,38 +70,42 @@ export async function readCertificateEnds(
 
 export const DAY_MS = 86_400_000;
 
-/** Negative once it has ended. */
+/** The result is negative once the certificate has expired. */
 export const daysLeft = ({ notAfterMs }: CertificateEnd, nowMs: number): number =>
   Math.floor((notAfterMs - nowMs) / DAY_MS);
 
-const endDate = ({ notAfterMs }: CertificateEnd): string => new Date(notAfterMs).toISOString().slice(0, 10);
+const formatExpiryDate = ({ notAfterMs }: CertificateEnd): string => new Date(notAfterMs).toISOString().slice(0, 10);
 
-/** Those that are alike in kind and date, in one sentence: k0s makes a dozen in one go. */
-export function tellEnds(ends: readonly CertificateEnd[], nowMs: number): readonly string[] {
+/**
+ * Returns one message for each group of certificates with the same kind and expiry date, because k0s issues a dozen at
+ * once.
+ */
+export function tellEnds(expiries: readonly CertificateEnd[], nowMs: number): readonly string[] {
   const groups = new Map<string, CertificateEnd[]>();
-  for (const end of ends) {
-    const key = `${end.kind} ${endDate(end)}`;
-    groups.set(key, [...(groups.get(key) ?? []), end]);
+  for (const expiry of expiries) {
+    const key = `${expiry.kind} ${formatExpiryDate(expiry)}`;
+    groups.set(key, [...(groups.get(key) ?? []), expiry]);
   }
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (first === undefined) return [];
     const days = daysLeft(first, nowMs);
     const names = group.map(({ name }) => name).join(", ");
-    const when = days < 0 ? `ended on ${endDate(first)}` : `ends on ${endDate(first)}, in ${days} days`;
+    const when =
+      days < 0 ? `ended on ${formatExpiryDate(first)}` : `ends on ${formatExpiryDate(first)}, in ${days} days`;
     return [`${names}: ${when}; ${RENEWAL[first.kind]}`];
   });
 }
 
-/** As the API says it. */
-export function certificateOf(end: CertificateEnd, nowMs: number): NonNullable<NodeAnswer["certificates"]>[number] {
-  const { name, path, kind, notAfterMs } = end;
+/** Converts a certificate's expiry to the form used in the API's node status. */
+export function certificateOf(expiry: CertificateEnd, nowMs: number): NonNullable<NodeAnswer["certificates"]>[number] {
+  const { name, path, kind, notAfterMs } = expiry;
   const notAfter = new Date(notAfterMs).toISOString();
   return {
     name,
     ...(path === undefined ? {} : { path }),
     notAfter,
-    daysLeft: daysLeft(end, nowMs),
+    daysLeft: daysLeft(expiry, nowMs),
     renewal: RENEWAL[kind],
   };
 }

@@ -1,11 +1,14 @@
-/** `otherwise` once the time is up. The work goes on, and nobody waits for it. */
-export async function withDeadline<T>(work: Promise<T>, timeoutMs: number, otherwise: T): Promise<T> {
+/**
+ * Returns `fallback` if the work does not finish in time. The work is not cancelled and keeps running in the
+ * background.
+ */
+export async function withDeadline<T>(work: Promise<T>, timeoutMs: number, fallback: T): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<T>((resolve) => {
-    timer = setTimeout(() => resolve(otherwise), timeoutMs);
+  const timeout = new Promise<T>((resolve) => {
+    timer = setTimeout(() => resolve(fallback), timeoutMs);
   });
   try {
-    return await Promise.race([work, late]);
+    return await Promise.race([work, timeout]);
   } finally {
     clearTimeout(timer);
   }

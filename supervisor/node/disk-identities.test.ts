@@ -2,15 +2,15 @@ import { expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { identityReader } from "./disk-identities.ts";
 
-test("disks are looked at when one comes or goes, and not otherwise; paths of one disk are that disk", async () => {
-  let looks = 0;
+test("rescans only when a disk is added or removed, and treats multipath devices as one disk", async () => {
+  let lsblkCalls = 0;
   let isBroken = true;
   const mapping = { path: "/dev/dm-0", kname: "dm-0", type: "mpath", size: 9, children: [] };
   const host = fakeHost({
     programs: {
       udevadm: ({ argv }) => (argv.includes("--name=/dev/vdb") ? "ID_SERIAL_SHORT=FROM-UDEV\n" : ""),
       lsblk: () => {
-        looks += 1;
+        lsblkCalls += 1;
         if (isBroken) return { exitCode: 1 };
         const paths = ["sda", "sdb"].map((name) => {
           return { path: `/dev/${name}`, kname: name, type: "disk", size: 9, serial: "MP", children: [mapping] };
@@ -28,9 +28,9 @@ test("disks are looked at when one comes or goes, and not otherwise; paths of on
   expect(second).toEqual(first);
   host.put("/sys/class/block/md127/diskseq", "2\n");
   await read();
-  expect(looks).toBe(2);
-  // Another disk under the same name.
+  expect(lsblkCalls).toBe(2);
+  // Simulate a different disk that reuses the same name.
   host.put("/sys/class/block/vdb/diskseq", "2\n");
   await read();
-  expect(looks).toBe(3);
+  expect(lsblkCalls).toBe(3);
 });

@@ -1,4 +1,4 @@
-/** Which disk stands behind each kernel name. One program, run again only when a disk came or went. */
+/** Maps kernel device names to disk identities. The result is cached until a disk is added or removed. */
 import { readTree } from "../../disks/read-inventory.ts";
 import { identityOf, physicalDisks } from "../../disks/inventory.ts";
 import { parseProperties } from "../../disks/parse.ts";
@@ -9,38 +9,39 @@ type Identities = ReadonlyMap<string, DiskIdentity>;
 export type ReadIdentities = () => Promise<Identities>;
 
 export function identityReader(host: Host): ReadIdentities {
-  let known: { readonly key: string; readonly reading: Promise<Identities | undefined> } | undefined;
+  let cached: { readonly key: string; readonly reading: Promise<Identities | undefined> } | undefined;
   return async () => {
-    const key = await diskKey(host);
-    // Those who ask at the same time share one look.
-    if (known?.key !== key) known = { key, reading: readIdentities(host) };
-    const { reading } = known;
+    const key = await readDiskCacheKey(host);
+    // Concurrent callers share one scan.
+    if (cached?.key !== key) cached = { key, reading: readIdentities(host) };
+    const { reading } = cached;
     const found = await reading;
-    if (found === undefined && known.reading === reading) known = undefined;
+    if (found === undefined && cached.reading === reading) cached = undefined;
     return found ?? new Map();
   };
 }
 
 async function readIdentities(host: Host): Promise<Identities | undefined> {
-  // A disk that has just come has no serial before udev has looked at it.
+  // A newly attached disk has no serial number until udev has processed it.
   await host.exec({ argv: ["udevadm", "settle", "--timeout=10"], timeoutMs: 20_000 });
   const tree = await readTree(host);
   if (!tree.ok) return undefined;
   const disks = physicalDisks({ tree: tree.value, diskTypes: ["disk"] });
   const found = await Promise.all(
     disks.map(async ({ top, paths: [node = top] }) => {
-      // As the record was made: lsblk is silent where udev is not, and the other way round.
-      const shown = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${node.path}`] });
-      const udev = new Map(shown.exitCode === 0 ? [[node.path, parseProperties(shown.stdout)]] : []);
-      // Where a disk has several paths, the mapping above them is the member.
+      // Query udev as well, as was done when the disk was recorded, because lsblk and udev each miss values that the
+      // other has.
+      const udevInfo = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${node.path}`] });
+      const udev = new Map(udevInfo.exitCode === 0 ? [[node.path, parseProperties(udevInfo.stdout)]] : []);
+      // For a multipath disk, the array member is the device-mapper device on top of the paths.
       return [top.kernelName, identityOf(node, { udev })] as const;
     }),
   );
   return new Map(found);
 }
 
-/** Names, and how many disks there have been under them: a name can be handed on. */
-async function diskKey(host: Host): Promise<string> {
+/** Builds a cache key from each disk's name and kernel sequence number, because a new disk can reuse a name. */
+async function readDiskCacheKey(host: Host): Promise<string> {
   const names = await host.files.list("/sys/class/block");
   const disks = (names.ok ? names.value : []).filter((name) =>
     /^(sd[a-z]+|vd[a-z]+|nvme\d+n\d+|mmcblk\d+)$/.test(name),

@@ -33,7 +33,7 @@ const PODS = [
   waiting("agent-c", "a:1", "ErrImagePull"),
 ];
 
-/** A worker in service; `seen`: absent in a state that an older release made. */
+/** Creates a worker in service. Omit `seen` to simulate state written by an older release. */
 function worker(seen?: "no") {
   const state = memoryState();
   recordBaseline(state, "role: worker\n");
@@ -44,15 +44,15 @@ function worker(seen?: "no") {
   const host = fakeHost({
     http: async ({ url }) => {
       asked.push(url);
-      const answer = url.includes("/pods?") ? { kind: "PodList", items: PODS } : cluster.node;
-      const body = new TextEncoder().encode(JSON.stringify(answer ?? {}));
-      return ok({ status: answer === undefined ? 404 : 200, body, url });
+      const response = url.includes("/pods?") ? { kind: "PodList", items: PODS } : cluster.node;
+      const body = new TextEncoder().encode(JSON.stringify(response ?? {}));
+      return ok({ status: response === undefined ? 404 : 200, body, url });
     },
   });
   return { host, state, cluster, asked, look: () => readNode(host, state, "worker") };
 }
 
-test("a node that starts for the first time is starting, and says what it waits for, until it was ready once", async () => {
+test("reports a new node as starting, with what it is waiting for, until it has been ready once", async () => {
   const { host, state, cluster, asked, look } = worker("no");
   const starting = { isReady: false, isStarting: true } as const;
   expect(await look()).toEqual({ ...starting, why: "waiting for its kubelet to join the cluster" });
@@ -67,13 +67,13 @@ test("a node that starts for the first time is starting, and says what it waits 
   expect(seenOf(state)).toBe("registered");
   cluster.node = node("True", "");
   expect(await look()).toEqual({ isReady: true });
-  // From now on it is one like all others.
+  // After being ready once, the node is treated like any other.
   cluster.node = NO_CNI;
   expect(await look()).toMatchObject({ isReady: false, why: expect.stringContaining("cni plugin") });
   expect(await look()).not.toHaveProperty("isStarting");
 });
 
-test("one that registered and was deleted before it was ever ready is not starting", async () => {
+test("does not report a node as starting if its Node was deleted before it was ever ready", async () => {
   const { host, cluster, look } = worker("no");
   host.put("/var/lib/k0s/kubelet.conf", KUBELET_CONF);
   cluster.node = NO_CNI;
@@ -82,7 +82,7 @@ test("one that registered and was deleted before it was ever ready is not starti
   expect(await look()).toEqual({ isReady: false, isAbsent: true, why: "the cluster has no Node of this name" });
 });
 
-test("a node that an older release installed has no such memory, and is no beginner", async () => {
+test("does not report a node installed by an older release as starting", async () => {
   const { host, cluster, look, state } = worker();
   expect(await look()).toBeUndefined();
   host.put("/var/lib/k0s/kubelet.conf", KUBELET_CONF);

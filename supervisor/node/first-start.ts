@@ -1,6 +1,6 @@
 /**
- * A node that starts for the first time has no Node yet, then one that is not ready: never seen is not gone. How far it has
- * come is remembered for good.
+ * Tracks a node's first start. A new node has no Node object at first and then one that is not ready, and neither must
+ * be reported as a failure. The furthest stage reached is stored permanently.
  */
 import type { Role } from "../../config/document.ts";
 import { askPods, askReadiness } from "../../k0s/membership/ask.ts";
@@ -10,7 +10,10 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 
-/** The node as its kubelet registers it, once it is in service. */
+/**
+ * Returns the Node name and k0s unit of this node's kubelet. Returns undefined if the node is not in service or runs no
+ * kubelet.
+ */
 export function kubeletOf(state: Pick<State, "meta" | "baseline">, role: Role | undefined) {
   const baseline = state.meta.get("in-service-at-ms") === undefined ? undefined : state.baseline.get();
   if (baseline === undefined || role === undefined || role === "controller") return undefined;
@@ -18,47 +21,56 @@ export function kubeletOf(state: Pick<State, "meta" | "baseline">, role: Role | 
   return { name: baseline.hostname.toLowerCase(), unit };
 }
 
-/** `no`: its kubelet has never registered. `registered`: it has, and was never ready. */
+/**
+ * The furthest stage a node has reached. `no` means its kubelet has never registered, and `registered` means it has
+ * registered but has never been ready.
+ */
 export type Seen = "no" | "registered" | "ready";
 
-const ORDER: readonly Seen[] = ["no", "registered", "ready"];
+const STAGE_ORDER: readonly Seen[] = ["no", "registered", "ready"];
 
-/** Nodes that an older release installed have no such memory, and have long been in service. */
+/**
+ * Defaults to `ready`, because nodes installed by an older release have no stored stage and have long been in service.
+ */
 export const seenOf = ({ meta }: Pick<State, "meta">): Seen =>
-  ORDER.find((seen) => seen === meta.get("node-seen")) ?? "ready";
+  STAGE_ORDER.find((stage) => stage === meta.get("node-seen")) ?? "ready";
 
-/** Only forwards. What finds no room on a full disk is noted at the next look. */
-export function noteSeen(state: Pick<State, "meta">, seen: Seen): void {
-  if (ORDER.indexOf(seen) <= ORDER.indexOf(seenOf(state))) return;
+/** The stage only moves forward. If the disk is full, the write is skipped and retried at the next poll. */
+export function noteSeen(state: Pick<State, "meta">, stage: Seen): void {
+  if (STAGE_ORDER.indexOf(stage) <= STAGE_ORDER.indexOf(seenOf(state))) return;
   try {
-    state.meta.set("node-seen", seen);
+    state.meta.set("node-seen", stage);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
   }
 }
 
 export interface NodeReadiness extends Readiness {
-  /** The Node has never been ready; `why` is what it waits for. */
+  /** True if the Node has never been ready. `why` then says what it is waiting for. */
   readonly isStarting?: true;
 }
 
-/** As many as fit into a line. */
+/** This many pod descriptions fit on one line. */
 const PODS_SHOWN = 3;
 
-/** Whether Kubernetes calls it ready; how far it has come is noted. */
+/** Asks Kubernetes whether the Node is ready and records the registration stage it has reached. */
 export async function readReadiness(
   host: Host,
   state: Pick<State, "meta" | "bootId">,
   node: string,
 ): Promise<Readiness | undefined> {
-  const found = await askReadiness(host, node, state.bootId);
-  if (isThere(found)) noteSeen(state, found?.isReady === true ? "ready" : "registered");
-  return found;
+  const readiness = await askReadiness(host, node, state.bootId);
+  if (nodeExists(readiness)) noteSeen(state, readiness?.isReady === true ? "ready" : "registered");
+  return readiness;
 }
 
-const isThere = (found: Readiness | undefined): boolean => found?.isReady !== undefined && found.isAbsent !== true;
+const nodeExists = (readiness: Readiness | undefined): boolean =>
+  readiness?.isReady !== undefined && readiness.isAbsent !== true;
 
-/** What Kubernetes says of this node; undefined where it has no kubelet, or an old one that has not joined. */
+/**
+ * Returns this node's readiness in Kubernetes. Returns undefined if the node runs no kubelet, or if it is past its
+ * first start and its kubelet has not joined.
+ */
 export async function readNode(
   host: Host,
   state: Pick<State, "meta" | "baseline" | "bootId">,
@@ -66,18 +78,22 @@ export async function readNode(
 ): Promise<NodeReadiness | undefined> {
   const node = kubeletOf(state, role);
   if (node === undefined) return undefined;
-  const found = await readReadiness(host, state, node.name);
-  const seen = seenOf(state);
-  // One that was there and is gone was deleted, also before it was ever ready.
-  if (seen === "ready" || (seen === "registered" && found?.isAbsent === true)) return found;
-  const pods = describeWaitingPods((isThere(found) ? await askPods(host, node.name) : undefined) ?? []);
-  return { isReady: false, isStarting: true, why: [whatFor(found), ...pods.slice(0, PODS_SHOWN)].join("; ") };
+  const readiness = await readReadiness(host, state, node.name);
+  const stage = seenOf(state);
+  // A Node that registered and is now absent was deleted, even if it was never ready.
+  if (stage === "ready" || (stage === "registered" && readiness?.isAbsent === true)) return readiness;
+  const pods = describeWaitingPods((nodeExists(readiness) ? await askPods(host, node.name) : undefined) ?? []);
+  return {
+    isReady: false,
+    isStarting: true,
+    why: [describeWaitReason(readiness), ...pods.slice(0, PODS_SHOWN)].join("; "),
+  };
 }
 
-function whatFor(found: Readiness | undefined): string {
-  if (found === undefined) return "waiting for its kubelet to join the cluster";
-  if (found.isAbsent === true) return "waiting for its kubelet to register";
-  const why = found.why ?? "";
-  if (found.isReady === undefined) return `waiting for the API server: ${why}`;
-  return /\bcni\b|network ?plugin/i.test(why) ? "waiting for the network plug-in" : `waiting: ${why}`;
+function describeWaitReason(readiness: Readiness | undefined): string {
+  if (readiness === undefined) return "waiting for its kubelet to join the cluster";
+  if (readiness.isAbsent === true) return "waiting for its kubelet to register";
+  const reason = readiness.why ?? "";
+  if (readiness.isReady === undefined) return `waiting for the API server: ${reason}`;
+  return /\bcni\b|network ?plugin/i.test(reason) ? "waiting for the network plug-in" : `waiting: ${reason}`;
 }

@@ -1,14 +1,14 @@
-/** The files that keep systemd from starting k0s: both of its units have them as conditions (iso/rootfs). */
+/** Defines the files that stop systemd from starting k0s. Both k0s units list them as conditions (see iso/rootfs). */
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
-/** The daemon writes this file, with the reason as its text. */
+/** Returns the path of the file that the daemon writes to keep k0s from starting. The file's content is the reason. */
 export const holdPath = (runDir: string): string => `${runDir}/apply-open`;
 
 /** This file exists while a restore replaces the data, so it is kept across reboots. */
 export const restoreHoldPath = ({ stateDir }: Pick<Paths, "stateDir">): string => `${stateDir}/state/restore-open`;
 
-/** Returns why k0s is held back, or undefined if none of these files exists. */
+/** Returns the reason k0s is being kept from starting, or undefined if no hold file exists. */
 export async function readHoldReason({ files }: Pick<Host, "files">, paths: Paths): Promise<string | undefined> {
   const written = await files.readText(holdPath(paths.runDir));
   if (written.ok) return written.value.trim() || "an interrupted change is being rolled back";

@@ -1,4 +1,6 @@
-/** The document that the node is about: the baseline's, else the one last given to it. */
+/**
+ * Reads the node's current document: the applied one (the baseline), or else the one most recently given to the node.
+ */
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import type { StoredDocument } from "../../state/model.ts";
@@ -9,15 +11,19 @@ export interface KnownDocument {
   readonly document: Document;
 }
 
-/** Parsed once per text: status is asked every two seconds, and a document can be large. */
+/**
+ * The returned reader caches the parsed document, because the status is polled every two seconds and a document can be
+ * large.
+ */
 export function documentReader(state: State): () => KnownDocument | undefined {
-  let last: KnownDocument | undefined;
+  let cached: KnownDocument | undefined;
   return () => {
     const stored = state.baseline.get()?.document ?? state.documents.latest();
     if (stored === undefined) return undefined;
-    if (last !== undefined && last.stored.sha256 === stored.sha256) return { ...last, stored };
-    // Time findings are for those who apply; what runs is what runs.
+    if (cached !== undefined && cached.stored.sha256 === stored.sha256) return { ...cached, stored };
+    // Skip time-dependent checks such as certificate expiry. They matter when a document is applied, not for one that
+    // is already running.
     const { document } = parseDocument(stored.text, { nowMs: ANY_TIME });
-    return document === undefined ? undefined : (last = { stored, document });
+    return document === undefined ? undefined : (cached = { stored, document });
   };
 }

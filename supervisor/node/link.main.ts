@@ -1,6 +1,7 @@
 /**
- * `corium link vrrp DEVICE [SECONDS]`, `corium link ask DEVICE ADDRESS`: what only raw sockets tell of a link, as JSON.
- * Programs of their own, run by bootstrap and daemon as arping is: whoever calls keeps to the ports it has.
+ * Entry point of `corium link vrrp DEVICE [SECONDS]` and `corium link ask DEVICE ADDRESS`, which probe a link with raw
+ * sockets and print JSON. Bootstrap and the daemon run them as separate programs, like arping, so they need no raw
+ * socket access of their own.
  */
 import { askLink, hearVrrp } from "../../lib/host/raw-link.ts";
 import { realHost } from "../../lib/host/real.ts";
@@ -11,14 +12,16 @@ import type { Command } from "../../lib/core/command.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 
-const LONGEST_SECONDS = 60;
+const MAX_LISTEN_SECONDS = 60;
 
-export const linkCommand: Command = async ([what, device, more, ...rest], io) => {
-  const isGiven = device !== undefined && /^[^\s/]{1,15}$/.test(device) && rest.length === 0;
-  const seconds = Number(more ?? 4);
+export const linkCommand: Command = async ([subcommand, device, argument, ...rest], io) => {
+  const hasValidDevice = device !== undefined && /^[^\s/]{1,15}$/.test(device) && rest.length === 0;
+  const seconds = Number(argument ?? 4);
   let found: Result<readonly object[] | readonly string[], AppError> | undefined;
-  if (isGiven && what === "vrrp" && seconds > 0 && seconds <= LONGEST_SECONDS) found = await vrrp(device, seconds);
-  if (isGiven && what === "ask" && more?.includes(":") === true) found = await ask(device, more);
+  if (hasValidDevice && subcommand === "vrrp" && seconds > 0 && seconds <= MAX_LISTEN_SECONDS)
+    found = await listenForVrrp(device, seconds);
+  if (hasValidDevice && subcommand === "ask" && argument?.includes(":") === true)
+    found = await probeIpv6Neighbour(device, argument);
   if (found === undefined) {
     io.err("usage: corium link vrrp DEVICE [SECONDS] | corium link ask DEVICE IPV6-ADDRESS\n");
     return 2;
@@ -31,22 +34,23 @@ export const linkCommand: Command = async ([what, device, more, ...rest], io) =>
   return 0;
 };
 
-async function vrrp(device: string, seconds: number): Promise<Result<readonly object[], AppError>> {
-  const heard = new Map<string, object>();
+async function listenForVrrp(device: string, seconds: number): Promise<Result<readonly object[], AppError>> {
+  const advertisements = new Map<string, object>();
   const done = await hearVrrp(device, seconds * 1_000, ({ bytes, from }) => {
     const advertisement = parseAdvertisement(bytes, from);
-    if (advertisement !== undefined) heard.set(`${advertisement.from} ${advertisement.virtualRouterId}`, advertisement);
+    if (advertisement !== undefined)
+      advertisements.set(`${advertisement.from} ${advertisement.virtualRouterId}`, advertisement);
   });
-  return done.ok ? ok([...heard.values()]) : done;
+  return done.ok ? ok([...advertisements.values()]) : done;
 }
 
-async function ask(device: string, address: string): Promise<Result<readonly string[], AppError>> {
+async function probeIpv6Neighbour(device: string, address: string): Promise<Result<readonly string[], AppError>> {
   const mac = await realHost().files.readText(`/sys/class/net/${device}/address`);
   if (!mac.ok) return mac;
-  const answered = new Set<string>();
+  const responders = new Set<string>();
   const done = await askLink(device, solicitation(address, mac.value.trim()), ({ bytes }) => {
     const found = parseNeighbour(bytes, address);
-    if (found !== undefined) answered.add(found);
+    if (found !== undefined) responders.add(found);
   });
-  return done.ok ? ok([...answered]) : done;
+  return done.ok ? ok([...responders]) : done;
 }

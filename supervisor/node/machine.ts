@@ -1,4 +1,4 @@
-/** Facts about the running system, for showing only. What can't be read is left out. */
+/** Reads facts about the running system for display. Values that cannot be read are left empty. */
 import { callK0s } from "../../k0s/call.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -37,16 +37,19 @@ export async function readBootFacts(host: Host, paths: Pick<Paths, "bootFacts">)
   }
 }
 
-/** `v1.34.1+k0s.0`; undefined where there is no k0s. It can't change under a read-only root: asked once. */
+/**
+ * The returned reader gives a version such as `v1.34.1+k0s.0`, or undefined if there is no k0s. It caches the version,
+ * which cannot change on a read-only root filesystem.
+ */
 export function k0sVersionReader(host: Host): () => Promise<string | undefined> {
-  let asked: Promise<string | undefined> | undefined;
+  let cached: Promise<string | undefined> | undefined;
   return () => {
-    asked ??= callK0s(host, ["version"]).then((result) => {
+    cached ??= callK0s(host, ["version"]).then((result) => {
       const version = /^v\d+\.\d+\.\d+\S*/.exec(result.stdout.trim())?.[0];
-      if (version === undefined) asked = undefined;
+      if (version === undefined) cached = undefined;
       return version;
     });
-    return asked;
+    return cached;
   };
 }
 

@@ -17,9 +17,12 @@ const other: Disk = {
   partitions: copy.partitions.map((each) => ({ ...each, partUuid: `9${each.partUuid?.slice(1)}` })),
 };
 
-async function said(disks: readonly Disk[], boot: BootFacts = { mode: "disk", partUuids }): Promise<readonly string[]> {
+async function reportedMessages(
+  disks: readonly Disk[],
+  boot: BootFacts = { mode: "disk", partUuids },
+): Promise<readonly string[]> {
   const state = memoryState();
-  const look = {
+  const ports = {
     host: fakeHost(),
     state,
     boot,
@@ -27,21 +30,21 @@ async function said(disks: readonly Disk[], boot: BootFacts = { mode: "disk", pa
     say: () => undefined,
     signal: new AbortController().signal,
   };
-  await reportOtherSystems(look);
-  // Once per boot.
-  await reportOtherSystems(look);
+  await reportOtherSystems(ports);
+  // A second call in the same boot must report nothing new.
+  await reportOtherSystems(ports);
   return state.events.last().map(({ message }) => message);
 }
 
-test("a second Corium disk in the box is said, and so is a copy of the own one", async () => {
-  expect(await said([own, mirrorDisk("data"), other])).toEqual([
+test("warns about a second Corium disk and about a clone of the system disk", async () => {
+  expect(await reportedMessages([own, mirrorDisk("data"), other])).toEqual([
     "disk /dev/copy (no model, serial other, 32 GiB) holds another installed Corium; nothing of it is used",
   ]);
-  const [warning = ""] = await said([own, copy]);
+  const [warning = ""] = await reportedMessages([own, copy]);
   expect(warning).toContain("serial copy, 32 GiB) has the same partitions as the disk of this system");
 });
 
-test("the own disks and data disks are nothing to say; a live system says nothing", async () => {
-  expect(await said([own, systemDisk("second-half"), mirrorDisk("data")])).toEqual([]);
-  expect(await said([own, other], { mode: "live" })).toEqual([]);
+test("does not warn about the node's own disks or data disks, or on a live system", async () => {
+  expect(await reportedMessages([own, systemDisk("second-half"), mirrorDisk("data")])).toEqual([]);
+  expect(await reportedMessages([own, other], { mode: "live" })).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /**
- * Another installed Corium in the machine is said, once per boot: nothing of it is used, and whoever put it in may have
- * meant something else. A disk with the very partitions of the system's own is a copy, and dangerous.
+ * Warns once per boot if another disk in the machine holds a Corium installation. That disk is not used, which may
+ * surprise whoever attached it. A disk with the same partition UUIDs as the system disk is a clone and is dangerous.
  */
 import { describeDisk } from "../../disks/describe.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -21,27 +21,27 @@ export interface OtherSystems {
   readonly signal: AbortSignal;
 }
 
-/** Looking at every disk has time until the boot is over. */
-const LOOK_AFTER_MS = 30_000;
-const SAID = "said-other-systems";
+/** Scanning all disks is not urgent, so it waits until the boot has finished. */
+const SCAN_DELAY_MS = 30_000;
+const REPORTED_BOOT_KEY = "said-other-systems";
 
-export async function reportOtherSystems(look: OtherSystems): Promise<void> {
-  const { host, state, boot, say, signal } = look;
-  if (boot.mode !== "disk" || state.meta.get(SAID) === state.bootId) return;
-  await host.clock.sleep(LOOK_AFTER_MS, signal);
+export async function reportOtherSystems(ports: OtherSystems): Promise<void> {
+  const { host, state, boot, say, signal } = ports;
+  if (boot.mode !== "disk" || state.meta.get(REPORTED_BOOT_KEY) === state.bootId) return;
+  await host.clock.sleep(SCAN_DELAY_MS, signal);
   if (signal.aborted) return;
-  const inventory = await look.inventory();
+  const inventory = await ports.inventory();
   if (signal.aborted) return;
   if (!inventory.ok) return say(formatError(inventory.error));
-  state.meta.set(SAID, state.bootId);
+  state.meta.set(REPORTED_BOOT_KEY, state.bootId);
   for (const disk of inventory.value.disks.filter((each) => !each.isSystemDisk)) {
-    const message = messageOn(disk, boot);
+    const message = describeOtherInstallation(disk, boot);
     if (message !== undefined)
       state.events.add({ atMs: host.clock.nowMs(), kind: "other-system", severity: "warning", message });
   }
 }
 
-function messageOn(disk: Disk, { partUuids }: BootFacts): string | undefined {
+function describeOtherInstallation(disk: Disk, { partUuids }: BootFacts): string | undefined {
   const own = new Set(Object.values(partUuids ?? {}).map((each) => each.toLowerCase()));
   if (disk.partitions.some(({ partUuid }) => partUuid !== undefined && own.has(partUuid.toLowerCase())))
     return `disk ${describeDisk(disk)} has the same partitions as the disk of this system: a copy of it; take it out, or the next start may mix the two`;

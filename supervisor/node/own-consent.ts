@@ -1,6 +1,7 @@
 /**
- * `--wipe-own`: the consent to lose what this node itself made, or an installed Corium. Given once, at the claim or on
- * the console; used once; both are events, and the request that gave it is in the audit.
+ * Stores the `--wipe-own` consent to erase storage that this node created, or an installed Corium. The consent is given
+ * with the claim or on the console and can be used once. Giving and using it both emit events, and the request that
+ * gave it is in the audit log.
  */
 import { z } from "zod";
 import type { Disk, DiskIdentity } from "../../lib/core/disk.ts";
@@ -8,38 +9,44 @@ import { sameDisk } from "../../lib/core/disk.ts";
 import type { State } from "../../state/open.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-type Kept = Pick<State, "meta" | "events">;
+type ConsentStore = Pick<State, "meta" | "events">;
 
 const schema = z.object({
   atMs: z.number(),
   by: z.string(),
-  /** The only disks it covers, as chosen in the console's installer. Absent: all that the document names with `wipe`. */
+  /**
+   * The disks that the consent is limited to, as chosen in the console installer. If absent, it covers all disks that
+   * the document marks with `wipe`.
+   */
   disks: z.array(z.custom<DiskIdentity>((value) => typeof value === "object" && value !== null)).optional(),
 });
 export type OwnConsent = z.infer<typeof schema>;
 
-export function giveConsent({ meta, events }: Kept, consent: OwnConsent): void {
+export function giveConsent({ meta, events }: ConsentStore, consent: OwnConsent): void {
   meta.set("wipe-own", JSON.stringify(consent));
-  const what =
+  const scope =
     consent.disks === undefined ? "what this node made, where its document says wipe" : "an installed Corium";
-  const message = `${consent.by} agreed that ${what} may be lost, once (--wipe-own)`;
+  const message = `${consent.by} agreed that ${scope} may be lost, once (--wipe-own)`;
   events.add({ atMs: consent.atMs, kind: "wipe-own-given", severity: "warning", message });
 }
 
-/** Unreadable is none. */
+/** An unreadable record counts as no consent. */
 export function consentOf({ meta }: Pick<State, "meta">): OwnConsent | undefined {
   const text = meta.get("wipe-own");
   if (text === undefined) return undefined;
   return schema.safeParse(parseJson(text)).data;
 }
 
-/** For the planner of a first boot: since when all that is ours may be lost. */
+/**
+ * Returns when the operator agreed to erase any of this node's own storage, for the first-boot planner. Returns
+ * undefined if there is no consent or it is limited to specific disks.
+ */
 export function ownLossSinceMs(state: Pick<State, "meta">): number | undefined {
   const consent = consentOf(state);
   return consent === undefined || consent.disks !== undefined ? undefined : consent.atMs;
 }
 
-/** For the planner of an installation. */
+/** Returns a function that tells the install planner whether the consent covers a disk. */
 export function mayGiveUp(state: Pick<State, "meta">): (disk: Disk) => boolean {
   const consent = consentOf(state);
   return (disk) =>
@@ -48,7 +55,7 @@ export function mayGiveUp(state: Pick<State, "meta">): (disk: Disk) => boolean {
 }
 
 /** Removes the consent, so that it covers no further wipe. */
-export function spendConsent({ meta, events }: Kept, atMs: number): void {
+export function spendConsent({ meta, events }: ConsentStore, atMs: number): void {
   if (meta.get("wipe-own") === undefined) return;
   meta.remove("wipe-own");
   const message = "the consent to lose what this node made (--wipe-own) is used up";

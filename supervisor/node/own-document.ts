@@ -1,6 +1,7 @@
 /**
- * What the node's own document says of the API: whether there is one, who may call, whether a code is asked for.
- * In service that is the baseline's document; before, the one that bootstrap would find now.
+ * Reads the API settings from the node's document: whether the API is enabled, who may call it and whether a claim code
+ * is required. A node in service uses its applied document. Before that, it uses the document that bootstrap would find
+ * now.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
@@ -15,7 +16,7 @@ import type { State } from "../../state/open.ts";
 
 export type OwnDocument =
   | { readonly kind: "none" }
-  /** `isRunning`: it is what the node runs. */
+  /** `isRunning` is set if this is the document that the node has applied. */
   | { readonly kind: "found"; readonly text: string; readonly origin: string; readonly isRunning?: true }
   | { readonly kind: "failed"; readonly error: AppError };
 
@@ -33,14 +34,15 @@ export async function findOwnDocument(input: OwnDocumentInput): Promise<OwnDocum
   if (baseline !== undefined) {
     return { kind: "found", text: baseline.document.text, origin: baseline.document.origin, isRunning: true };
   }
-  // After a reset only what was given with a claim counts: another source would claim the node, or close its port.
+  // After a reset, only a document sent with a claim counts. Any other source could claim the node or disable its API.
   const isHeld = state.meta.get("held") !== undefined;
   if (isHeld && state.claim.get() === undefined) return { kind: "none" };
   const cmdline = await host.files.readText("/proc/cmdline", { maxBytes: 65_536 });
   const source = await findDocument(host, {
     paths,
     cmdline: cmdline.ok ? cmdline.value : "",
-    // Bootstrap names them; the API must know at once whether it may open its port.
+    // Bootstrap reports shadowed sources. The API skips that work because it must know immediately whether it may open
+    // its port.
     areShadowedUnnamed: true,
     ...(boot === undefined ? {} : { boot }),
     ...(readSeeds === undefined ? {} : { readSeeds }),
@@ -57,33 +59,37 @@ export async function findOwnDocument(input: OwnDocumentInput): Promise<OwnDocum
 }
 
 export interface ApiMode {
-  /** `false`: no daemon, no port. */
+  /** If false, the API daemon does not run and opens no port. */
   readonly isEnabled: boolean;
   readonly isInsecure: boolean;
-  /** Claimed by configuration. */
+  /** The claim to record if the document names an operator CA. */
   readonly claim?: Omit<Claim, "atMs">;
   readonly problem?: AppError;
 }
 
-/** An invalid document decides nothing here: bootstrap refuses it and says why. */
+/** An invalid document leaves the API at its defaults. Bootstrap is what refuses that document and reports why. */
 export async function readApiMode(
   host: Host,
-  own: OwnDocument,
+  lookup: OwnDocument,
   { isClaimed, signal }: { readonly isClaimed: boolean; readonly signal?: AbortSignal },
 ): Promise<ApiMode> {
-  const open: ApiMode = { isEnabled: true, isInsecure: false };
-  if (own.kind !== "found") return own.kind === "none" ? open : { ...open, problem: own.error };
-  // What was turned off stays off, whatever the clock says of a certificate beside it.
-  const { document } = parseDocument(own.text, { nowMs: own.isRunning === true ? ANY_TIME : host.clock.nowMs() });
+  const defaultMode: ApiMode = { isEnabled: true, isInsecure: false };
+  if (lookup.kind !== "found") return lookup.kind === "none" ? defaultMode : { ...defaultMode, problem: lookup.error };
+  // Skip time checks for the applied document, so that a disabled API stays disabled even if a certificate in the
+  // document has expired.
+  const { document } = parseDocument(lookup.text, { nowMs: lookup.isRunning === true ? ANY_TIME : host.clock.nowMs() });
   const api = document?.api;
-  if (document === undefined || api === undefined) return open;
-  if (!api.enabled) return { ...open, isEnabled: false };
-  // Once a CA is pinned the document is not consulted about it any more.
-  if (isClaimed) return open;
+  if (document === undefined || api === undefined) return defaultMode;
+  if (!api.enabled) return { ...defaultMode, isEnabled: false };
+  // Once an operator CA is pinned, the CA in the document is ignored.
+  if (isClaimed) return defaultMode;
   const authority = await readOperatorCa(host, document, signal);
-  if (!authority.ok) return { ...open, problem: authority.error };
-  if (authority.value === undefined) return { ...open, isInsecure: api.insecure };
+  if (!authority.ok) return { ...defaultMode, problem: authority.error };
+  if (authority.value === undefined) return { ...defaultMode, isInsecure: api.insecure };
   const checked = checkAuthority(authority.value, host.clock.nowMs());
-  if (!checked.ok) return { ...open, problem: checked.error };
-  return { ...open, claim: { operatorCA: checked.value.pem, fingerprint: checked.value.fingerprint, by: "document" } };
+  if (!checked.ok) return { ...defaultMode, problem: checked.error };
+  return {
+    ...defaultMode,
+    claim: { operatorCA: checked.value.pem, fingerprint: checked.value.fingerprint, by: "document" },
+  };
 }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { memoryState } from "../../state/open.ts";
 import { isReKeyed, reKey } from "./re-key.ts";
 
-test("re-keying forgets the CA and nothing else, and is an event and in the audit", () => {
+test("re-keying removes only the operator CA, and records an event and an audit entry", () => {
   const state = memoryState();
   expect(reKey(state, 1)).toMatchObject({ ok: false, error: { code: "unclaimed" } });
   expect([isReKeyed(state), state.audit.last()]).toEqual([false, []]);

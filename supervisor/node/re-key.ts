@@ -1,7 +1,7 @@
 /**
- * Re-keying at the rescue menu: the operator CA commands this node no more, and it may be claimed again with a new code.
- * What the node is stays: cluster, disks, documents. The only way round "what is in a cluster can't be claimed", and it
- * takes somebody in front of the machine.
+ * Implements re-keying from the rescue menu. The operator CA loses access, and the node can be claimed again with a new
+ * code. The node keeps its cluster, disks and documents. This is the only way to claim a node that is in a cluster, and
+ * it requires console access.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -9,10 +9,13 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { State } from "../../state/open.ts";
 
-/** From the re-keying to the next claim. Meanwhile the document's own CA claims nothing: it may be the lost one. */
+/**
+ * Returns true from a re-key until the next claim. During that time the CA in the document cannot claim the node,
+ * because it may be the CA that was lost.
+ */
 export const isReKeyed = ({ meta }: Pick<State, "meta">): boolean => meta.get("re-keyed") !== undefined;
 
-/** The fingerprint of the CA that commands it no more. */
+/** Removes the node's claim and returns the fingerprint of the operator CA that lost access. */
 export function reKey(state: State, atMs: number): Result<string, AppError> {
   const claim = state.claim.get();
   if (claim === undefined) {

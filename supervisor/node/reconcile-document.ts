@@ -1,4 +1,7 @@
-/** Source 1 and the record of documents, made one again after a program was killed between writing the two. */
+/**
+ * Brings the document history back in line with /etc/corium/config.yaml if a process was killed between writing the
+ * file and recording it.
+ */
 import { parseDocument } from "../../config/load.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -8,8 +11,9 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 const MAX_BYTES = 1024 * 1024;
 
 /**
- * Before bootstrap the file is what will be acted on, so that the record follows it; who had sent it got no answer, and
- * it counts as nobody's. In service the baseline decides, and the apply's own recovery has seen to the file.
+ * Adds the config file to the document history if it is missing there, and returns true if it did. Before bootstrap the
+ * file is what will be applied, so the history follows it. Its sender never got a response, so it is not attributed to
+ * any operator. In service the baseline is authoritative, and apply recovery has already fixed the file.
  */
 export async function reconcileDocument({
   host,
@@ -24,7 +28,7 @@ export async function reconcileDocument({
   const text = await host.files.readText(paths.config, { maxBytes: MAX_BYTES });
   if (!text.ok || state.documents.latest()?.sha256 === sha256Of(text.value)) return false;
   const atMs = host.clock.nowMs();
-  // What is no document was never accepted by us: bootstrap says what is wrong with it.
+  // An invalid document was never accepted by the API. Bootstrap reports what is wrong with it.
   if (parseDocument(text.value, { nowMs: atMs }).document === undefined) return false;
   state.documents.add({ text: text.value, atMs, requester: { kind: "document" }, origin: paths.config });
   return true;

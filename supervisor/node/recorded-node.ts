@@ -1,4 +1,7 @@
-/** The files and units of a node in service, beside what was recorded of them. Only reads. */
+/**
+ * Compares the files and units of a node in service with what was recorded when they were written. This file only
+ * reads.
+ */
 import type { FoundFile, FoundUnit } from "../../apply/drift.ts";
 import type { ExpectedNode } from "../../apply/expected.ts";
 import { handEditDiff, withPlaceholders } from "../../apply/hand-edit.ts";
@@ -15,32 +18,34 @@ import { type RenderedFile, secretFieldOf } from "../../lib/core/rendered.ts";
 import { passwordsIn } from "../../provision/outbound/passwords.ts";
 
 export interface Recorded {
-  /** The record's identity: what is found out about it holds while this stays the same. */
+  /** Identifies this record. Results derived from the record stay valid as long as the ID is unchanged. */
   readonly id: string;
   readonly baseline: Baseline;
   readonly replaced: readonly ReplacedDisk[];
-  /** Stack that GitOps owns now. */
+  /** The manifest stack that was handed over to GitOps, if any. */
   readonly handedOver: string | undefined;
   readonly fingerprintKey: string;
-  /** Absent where this release can't read the recorded document: then only digests are compared. */
+  /** Absent if this release cannot parse the recorded document. In that case only file digests are compared. */
   readonly document?: Document;
   readonly expected?: ExpectedNode;
-  /** Why it can't, where there is no document. */
+  /** The reason the recorded document could not be parsed, if `document` is absent. */
   readonly refused?: Finding;
 }
 
-/** What was rendered and is still this node's: a stack that was handed over has moved out. */
+/** Returns the rendered files that Corium still manages. A stack that was handed over to GitOps is excluded. */
 export const ownPaths = ({ baseline, handedOver }: Recorded): readonly string[] =>
   Object.keys(baseline.rendered).filter(
     (path) => handedOver === undefined || !path.startsWith(`${K0S_MANIFESTS}/${handedOver}/`),
   );
 
-/** What is longer is no file of ours any more, and told without a diff. */
+/** A file larger than this is no longer one that Corium wrote, so it is reported as changed without a diff. */
 const MAX_DIFFED_BYTES = 512 * 1024;
 const MAX_BYTES = 16 * 1024 * 1024;
-const KEPT_DIFFS = 200;
+const MAX_CACHED_DIFFS = 200;
 
-/** Each content that was found is compared once. */
+/**
+ * Returns a function that compares a file on disk with its record. The diff is computed once for each distinct content.
+ */
 export function fileReader(
   host: Host,
   renderVersion: number,
@@ -52,8 +57,8 @@ export function fileReader(
     const sha256 = sha256Of(bytes.value);
     if (sha256 === recorded.baseline.rendered[path]) return { path, is: "as-recorded" };
     const key = `${recorded.id} ${path} ${sha256}`;
-    if (diffs.size > KEPT_DIFFS) diffs.clear();
-    if (!diffs.has(key)) diffs.set(key, diffOf(recorded, renderVersion, path, bytes.value));
+    if (diffs.size > MAX_CACHED_DIFFS) diffs.clear();
+    if (!diffs.has(key)) diffs.set(key, computeDiff(recorded, renderVersion, path, bytes.value));
     const diff = diffs.get(key);
     return { path, is: "changed", ...(diff === undefined ? {} : { diff }) };
   };
@@ -64,8 +69,8 @@ const holdsSecret = (file: RenderedFile): boolean =>
     ? file.content.includes("<secret:")
     : secretFieldOf(file) !== undefined || passwordsIn(file).length > 0;
 
-/** Undefined where what is rendered now is not what was recorded, or nothing of it can be shown. */
-function diffOf(
+/** Returns undefined if the file now renders differently than it was recorded, or if none of it can be shown. */
+function computeDiff(
   { baseline, expected, fingerprintKey }: Recorded,
   renderVersion: number,
   path: string,
@@ -83,8 +88,9 @@ function diffOf(
 }
 
 /**
- * What this release renders otherwise than was recorded. A file with a secret in it is compared with what is there, the
- * secret put aside; one that is nothing but a secret is of the first boot.
+ * Returns the files that this release would render differently than they were recorded. A file that contains a secret
+ * is compared with the copy on disk, with the secret masked. A file that is only a secret is written once at first boot
+ * and is skipped.
  */
 export async function differingFiles(host: Host, recorded: Recorded): Promise<readonly string[]> {
   const { baseline, expected, fingerprintKey } = recorded;
@@ -102,7 +108,7 @@ export async function differingFiles(host: Host, recorded: Recorded): Promise<re
     const text = found.ok ? withPlaceholders(found.value, { secretFingerprints, fingerprintKey }) : undefined;
     if (text !== content) differing.push(path);
   }
-  const unit = expected.units.find(isOfK0s);
+  const unit = expected.units.find(isK0sUnit);
   const command = unit === undefined ? undefined : await readCommand(host, unit);
   if (unit !== undefined && command?.ok === true && expected.k0s !== undefined) {
     if (!doesAllOf(command.value, expected.k0s)) differing.push(`${UNIT_FOLDER}/${unit}`);
@@ -110,36 +116,41 @@ export async function differingFiles(host: Host, recorded: Recorded): Promise<re
   return differing;
 }
 
-/** Those that systemd can be asked about. */
+/** Reads the status of the node's expected units. Units that systemd cannot report on are left out. */
 export async function readUnits(
   host: Host,
   { expected, baseline }: Recorded,
   renderVersion: number,
 ): Promise<readonly FoundUnit[]> {
-  const isOfOther = baseline.renderVersion !== renderVersion;
-  const units = await Promise.all((expected?.units ?? []).map((name) => readUnit(host, name, expected, isOfOther)));
+  const isFromOtherRelease = baseline.renderVersion !== renderVersion;
+  const units = await Promise.all(
+    (expected?.units ?? []).map((name) => readUnit(host, name, expected, isFromOtherRelease)),
+  );
   return units.filter((unit) => unit !== undefined);
 }
 
-/** `isOfOther`: installed by a release that gave k0s other arguments; what it lacks of them is nobody's change. */
+/**
+ * `isFromOtherRelease` means that the unit was installed by a release that passed different arguments to k0s. Missing
+ * arguments then do not count as a manual change.
+ */
 async function readUnit(
   host: Host,
   name: string,
   expected: ExpectedNode | undefined,
-  isOfOther: boolean,
+  isFromOtherRelease: boolean,
 ): Promise<FoundUnit | undefined> {
   const status = await host.systemd.status(name);
   if (!status.ok) return undefined;
-  if (!isOfK0s(name) || expected?.k0s === undefined) return { name, status: status.value };
+  if (!isK0sUnit(name) || expected?.k0s === undefined) return { name, status: status.value };
   const command = await readCommand(host, name);
-  const isAsInstalled = isOfOther ? doesAllOf : isSameCommand;
+  const isAsInstalled = isFromOtherRelease ? doesAllOf : isSameCommand;
   const isOther = command !== undefined && !(command.ok && isAsInstalled(expected.k0s, command.value));
   return { name, status: status.value, isOther };
 }
 
-const isOfK0s = (unit: string): boolean => unit.startsWith("k0s");
+const isK0sUnit = (unit: string): boolean => unit.startsWith("k0s");
 
-/** Undefined: the unit can't be read. */
+/** Returns undefined if the unit file cannot be read. */
 async function readCommand(host: Host, unit: string): Promise<ReturnType<typeof parseUnit> | undefined> {
   const text = await host.files.readText(`${UNIT_FOLDER}/${unit}`, { maxBytes: 64 * 1024 });
   return text.ok ? parseUnit(text.value) : undefined;

@@ -1,4 +1,7 @@
-/** The files that a reset is known by outside the database: its intent, and the mark of the point of no return. */
+/**
+ * Manages the two files that track a reset outside the database: the reset intent, and the marker for the point of no
+ * return.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -10,12 +13,12 @@ import type { ResetIntent } from "../../provision/reset/model.ts";
 export const RESET_UNIT = "corium-reset.service";
 
 type Files = Pick<Host, "files">;
-type Places = Pick<Paths, "resetIntent" | "resetErasing">;
+type ResetPaths = Pick<Paths, "resetIntent" | "resetErasing">;
 
-/** `undefined`: none was asked for. */
+/** Returns undefined if no reset was requested. */
 export async function readResetIntent(
   { files }: Files,
-  paths: Places,
+  paths: ResetPaths,
 ): Promise<Result<ResetIntent | undefined, AppError>> {
   const text = await files.readText(paths.resetIntent, { maxBytes: 65_536 });
   if (!text.ok) return text.error.code === "ENOENT" ? ok(undefined) : text;
@@ -24,21 +27,21 @@ export async function readResetIntent(
 
 export const writeResetIntent = (
   { files }: Files,
-  paths: Places,
+  paths: ResetPaths,
   intent: ResetIntent,
 ): Promise<Result<void, AppError>> => files.write(paths.resetIntent, renderIntent(intent), { mode: 0o600 });
 
-/** k0s is not started any more from here on, at no boot. */
-export const markErasing = ({ files }: Files, paths: Places): Promise<Result<void, AppError>> =>
+/** Marks the point of no return of a reset. From then on k0s is not started, even after a reboot. */
+export const markErasing = ({ files }: Files, paths: ResetPaths): Promise<Result<void, AppError>> =>
   files.write(paths.resetErasing, "", { mode: 0o600 });
 
-export async function isErasing({ files }: Files, paths: Places): Promise<Result<boolean, AppError>> {
+export async function isErasing({ files }: Files, paths: ResetPaths): Promise<Result<boolean, AppError>> {
   const found = await files.stat(paths.resetErasing);
   return found.ok ? ok(found.value !== null) : found;
 }
 
-/** A reset is under way, or failed in the middle: until it is over nobody may claim the node. */
-export async function isResetting({ files }: Files, paths: Places): Promise<boolean> {
+/** Returns true if a reset is running or failed partway. The node cannot be claimed until the reset has finished. */
+export async function isResetting({ files }: Files, paths: ResetPaths): Promise<boolean> {
   for (const path of [paths.resetIntent, paths.resetErasing]) {
     const found = await files.stat(path);
     if (!found.ok || found.value !== null) return true;
@@ -46,8 +49,8 @@ export async function isResetting({ files }: Files, paths: Places): Promise<bool
   return false;
 }
 
-/** The intent last: as long as it is there the next boot goes on, and finds that nothing is left to do. */
-export async function removeResetFiles({ files }: Files, paths: Places): Promise<Result<void, AppError>> {
+/** Removes the intent file last. While it exists, the next boot resumes the reset and finds nothing left to do. */
+export async function removeResetFiles({ files }: Files, paths: ResetPaths): Promise<Result<void, AppError>> {
   const removed = await files.remove(paths.resetErasing);
   return removed.ok ? files.remove(paths.resetIntent) : removed;
 }

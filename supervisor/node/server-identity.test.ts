@@ -5,8 +5,8 @@ import { openServerIdentity } from "./server-identity.ts";
 
 const paths = nodePaths();
 
-describe("the server's identity", () => {
-  test("is minted once and survives restarts and boots", async () => {
+describe("the API server's identity", () => {
+  test("is generated once and survives restarts and reboots", async () => {
     const host = fakeHost();
     const first = await openServerIdentity(host, paths, "n1");
     host.boot();
@@ -15,7 +15,7 @@ describe("the server's identity", () => {
     expect(host.node("/var/lib/corium/api/server.pem")?.mode).toBe(0o600);
   });
 
-  test("power lost while it is minted leaves none, and the next start makes one", async () => {
+  test("is generated at the next start after a power loss during generation", async () => {
     for (const when of ["before", "after"] as const) {
       for (let call = 1; call <= 3; call += 1) {
         const host = fakeHost();
@@ -31,7 +31,7 @@ describe("the server's identity", () => {
     }
   });
 
-  test("one that is damaged is never replaced by itself", async () => {
+  test("is never replaced automatically if it is damaged", async () => {
     const host = fakeHost({ files: { "/var/lib/corium/api/server.pem": "half\n" } });
     const opened = await openServerIdentity(host, paths, "n1");
     expect(!opened.ok && opened.error.code).toBe("server-identity");

@@ -1,4 +1,7 @@
-/** The node's own key and certificate: minted once, never again, because clients pin its fingerprint. */
+/**
+ * Manages the node's own TLS key and certificate. They are generated once and never replaced, because clients pin the
+ * fingerprint.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
@@ -15,21 +18,21 @@ export interface ServerIdentity extends KeyPair {
 }
 
 /**
- * One file for both: two could be torn apart by a power cut. An identity that is there but can't be used is an error,
- * because a new one would look like an attacker to every operator.
+ * The key and the certificate share one file, because a power loss could leave two files mismatched. An existing but
+ * unusable identity is an error, because a new one would look like an attacker to every operator.
  */
 export async function openServerIdentity(
   host: Host,
   paths: Pick<Paths, "apiDir">,
   hostname: string,
 ): Promise<Result<ServerIdentity, AppError>> {
-  const path = fileOf(paths);
-  const old = await readServerIdentity(host, paths);
-  if (old.ok || old.error.code !== "ENOENT") return old;
-  const made = await mintNode({ hostname, nowMs: host.clock.nowMs(), random: host.random });
-  const folder = await host.files.mkdir(paths.apiDir, { mode: 0o700 });
-  if (!folder.ok) return folder;
-  const text = made.privateKey + made.certificate;
+  const path = identityPath(paths);
+  const existing = await readServerIdentity(host, paths);
+  if (existing.ok || existing.error.code !== "ENOENT") return existing;
+  const keyPair = await mintNode({ hostname, nowMs: host.clock.nowMs(), random: host.random });
+  const directory = await host.files.mkdir(paths.apiDir, { mode: 0o700 });
+  if (!directory.ok) return directory;
+  const text = keyPair.privateKey + keyPair.certificate;
   const written = await host.files.write(path, text, { mode: 0o600 });
   return written.ok ? parseIdentity(text, path) : written;
 }
@@ -38,11 +41,11 @@ export async function readServerIdentity(
   host: Host,
   paths: Pick<Paths, "apiDir">,
 ): Promise<Result<ServerIdentity, AppError>> {
-  const text = await host.files.readText(fileOf(paths), { maxBytes: 65_536 });
-  return text.ok ? parseIdentity(text.value, fileOf(paths)) : text;
+  const text = await host.files.readText(identityPath(paths), { maxBytes: 65_536 });
+  return text.ok ? parseIdentity(text.value, identityPath(paths)) : text;
 }
 
-const fileOf = ({ apiDir }: Pick<Paths, "apiDir">): string => `${apiDir}/server.pem`;
+const identityPath = ({ apiDir }: Pick<Paths, "apiDir">): string => `${apiDir}/server.pem`;
 
 function parseIdentity(text: string, path: string): Result<ServerIdentity, AppError> {
   const certificate = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----\n?/.exec(text)?.[0];

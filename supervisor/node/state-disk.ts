@@ -1,16 +1,22 @@
-/** Room on the partition with the database: without it nothing is recorded, and no change is taken. */
+/**
+ * Checks the free space on the partition that holds the database. When it is full, nothing can be recorded and no
+ * change is accepted.
+ */
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { readMounts } from "../../disks/read-inventory.ts";
 
-const LEAST_BYTES = 1024 * 1024;
+const MIN_FREE_BYTES = 1024 * 1024;
 
-/** What is wrong, in words; nothing where it is no mount of its own or can't be asked. */
+/**
+ * Returns a message if the state partition is full. Returns nothing if the state directory is not a separate mount or
+ * cannot be queried.
+ */
 export async function fullDisk(host: Host, { stateDir }: Pick<Paths, "stateDir">): Promise<readonly string[]> {
   // Every status checks this, so findmnt is started only when space is low.
   const free = await host.large.freeBytes(stateDir);
-  if (free.ok && free.value >= LEAST_BYTES) return [];
+  if (free.ok && free.value >= MIN_FREE_BYTES) return [];
   const [mount] = await readMounts(host, [stateDir]);
-  if (mount?.availableBytes === undefined || mount.availableBytes >= LEAST_BYTES) return [];
+  if (mount?.availableBytes === undefined || mount.availableBytes >= MIN_FREE_BYTES) return [];
   return [`the disk that holds the state is full, so that nothing can be recorded: make room in ${stateDir}`];
 }

@@ -1,4 +1,7 @@
-/** A state disk that is full in the middle of an apply: the new state or the old one, and never an operation that nothing ends. */
+/**
+ * Tests a state disk that fills up during an apply. The node must end in either the new or the old state, and the
+ * operation must always end.
+ */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { resumeApply } from "../../apply/waiting.ts";
 import { serveApply } from "../../apply/service/serve.ts";
@@ -17,8 +20,8 @@ const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com
 const LATER = (document: string): string => `${document}backup: {enabled: true, keep: 3}\n`;
 const requester = { kind: "local" } as const;
 
-/** Each write of what it is made of is counted; from `fullAt` on they fail until somebody makes room. */
-class Disk {
+/** Counts the writes to a wrapped state and fails them from write number `fullAt` until `makeRoom` is called. */
+class FillableDisk {
   fullAt = Number.POSITIVE_INFINITY;
   #writes = 0;
 
@@ -42,12 +45,12 @@ class Disk {
       ...state,
       operations: {
         ...operations,
-        begin: (...given) => this.#write(() => operations.begin(...given)),
-        adopt: (...given) => this.#write(() => operations.adopt(...given)),
-        step: (...given) => this.#write(() => operations.step(...given)),
-        message: (...given) => this.#write(() => operations.message(...given)),
-        phase: (...given) => this.#write(() => operations.phase(...given)),
-        end: (...given) => this.#write(() => operations.end(...given)),
+        begin: (...args) => this.#write(() => operations.begin(...args)),
+        adopt: (...args) => this.#write(() => operations.adopt(...args)),
+        step: (...args) => this.#write(() => operations.step(...args)),
+        message: (...args) => this.#write(() => operations.message(...args)),
+        phase: (...args) => this.#write(() => operations.phase(...args)),
+        end: (...args) => this.#write(() => operations.end(...args)),
       },
       events: { ...events, add: (event) => this.#write(() => events.add(event)) },
       transaction: (work) => this.#write(() => state.transaction(work)),
@@ -55,14 +58,14 @@ class Disk {
   }
 }
 
-interface Clocked {
+interface BufferedFixture {
   readonly state: State;
   readonly said: string[];
-  /** The next try to write what is left. */
+  /** Triggers the next retry of the buffered writes. */
   readonly tick: () => Promise<void>;
 }
 
-function steadied(state: State): Clocked {
+function createBuffered(state: State): BufferedFixture {
   let next = Promise.withResolvers<void>();
   const said: string[] = [];
   const clock = { sleep: () => next.promise };
@@ -77,17 +80,17 @@ function steadied(state: State): Clocked {
   };
 }
 
-interface Node extends Clocked {
+interface Node extends BufferedFixture {
   readonly one: GateService;
-  readonly disk: Disk;
-  readonly post: (document: string, isWaiting?: boolean) => Promise<ApplyOutcome>;
+  readonly disk: FillableDisk;
+  readonly post: (document: string, needsConfirmation?: boolean) => Promise<ApplyOutcome>;
   readonly confirm: (operation: string) => Promise<ApplyOutcome>;
 }
 
 function node(): Node {
   const one = gateService(BEFORE, fakeK0s({ slowness: 0 }), { isInMemory: true });
-  const disk = new Disk();
-  const clocked = steadied(disk.below(one.state()));
+  const disk = new FillableDisk();
+  const clocked = createBuffered(disk.below(one.state()));
   const dependencies = {
     ...one.dependencies,
     state: clocked.state,
@@ -98,34 +101,34 @@ function node(): Node {
     ...clocked,
     one,
     disk,
-    post: (document, isWaiting = false) =>
+    post: (document, needsConfirmation = false) =>
       serveApply(dependencies, {
         text: document,
         requester,
         ownPatch: false,
         isDryRun: false,
-        ...(isWaiting ? { confirmWithinMs: 60_000 } : {}),
+        ...(needsConfirmation ? { confirmWithinMs: 60_000 } : {}),
       }),
     confirm: (operation) =>
       resumeApply(dependencies, operation, { word: "confirm", teller: { connection: 2, isOfNewCa: false } }),
   };
 }
 
-describe("the disk is full from one write on, at each write of an apply", () => {
+describe("when the disk fills up at any write of an apply", () => {
   test.each([false, true])(
-    "to be confirmed: %p: as before or as after, its end is recorded, and the next one goes",
-    async (isWaiting) => {
+    "with confirmation %p: ends in the old or the new state, records the end and accepts the next apply",
+    async (needsConfirmation) => {
       const seen = new Set<unknown>();
       for (let fullAt = 1; ; fullAt += 1) {
         const { one, disk, state, post, confirm, tick } = node();
         disk.fullAt = fullAt;
-        const begun = await post(ADDON, isWaiting).catch((thrown: unknown) => thrown);
+        const started = await post(ADDON, needsConfirmation).catch((thrown: unknown) => thrown);
         if (fullAt === 1) {
-          // The apply could not even be begun.
-          expect(begun).toMatchObject({ code: "SQLITE_FULL" });
+          // The apply could not even start.
+          expect(started).toMatchObject({ code: "SQLITE_FULL" });
           continue;
         }
-        let outcome = begun as ApplyOutcome;
+        let outcome = started as ApplyOutcome;
         if (outcome.kind === "answer" && outcome.answer.status === "awaiting-confirmation") {
           outcome = await confirm(outcome.answer.operation ?? "");
         }
@@ -146,12 +149,12 @@ describe("the disk is full from one write on, at each write of an apply", () => 
   );
 });
 
-test("what could not be written is written in its order when there is room, and said once", async () => {
+test("flushes buffered writes in order once there is space, and logs the problem once", async () => {
   const database = memoryState();
-  const disk = new Disk();
-  const { state, said, tick } = steadied(disk.below(database));
-  const begun = state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
-  const id = begun.ok ? begun.value.id : "";
+  const disk = new FillableDisk();
+  const { state, said, tick } = createBuffered(disk.below(database));
+  const started = state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
+  const id = started.ok ? started.value.id : "";
   disk.fullAt = 0;
   state.operations.step(id, { id: "a", title: "a", state: "running" }, 2);
   state.operations.step(id, { id: "a", title: "a", state: "done" }, 3);
@@ -177,12 +180,12 @@ test("what could not be written is written in its order when there is room, and 
   ]);
 });
 
-test("the disk stayed full, and the operation went on saying what it had waited for before", async () => {
+test("shows an operation's latest message and phase while the disk is full", async () => {
   const database = memoryState();
-  const disk = new Disk();
-  const { state, tick } = steadied(disk.below(database));
-  const begun = state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
-  const id = begun.ok ? begun.value.id : "";
+  const disk = new FillableDisk();
+  const { state, tick } = createBuffered(disk.below(database));
+  const started = state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
+  const id = started.ok ? started.value.id : "";
   state.operations.message(id, "waiting for k0s", 2);
   disk.fullAt = 0;
   const revisions = [state.operations.revision(id)];
@@ -194,19 +197,19 @@ test("the disk stayed full, and the operation went on saying what it had waited 
   expect(shown().map((operation) => operation?.phase)).toEqual(Array(3).fill("awaiting-confirmation"));
   state.operations.end(id, { phase: "rolled-back", failureReason: "no room" }, 5);
   revisions.push(state.operations.revision(id));
-  const [got, listed, running] = shown();
-  expect(got).toMatchObject({ phase: "rolled-back", failureReason: "no room", endedAtMs: 5 });
-  expect([listed, running, got?.message]).toEqual([got, undefined, undefined]);
-  // A follower looks again where the revision has grown.
+  const [fetched, listed, running] = shown();
+  expect(fetched).toMatchObject({ phase: "rolled-back", failureReason: "no room", endedAtMs: 5 });
+  expect([listed, running, fetched?.message]).toEqual([fetched, undefined, undefined]);
+  // Clients that follow an operation reload it when its revision increases.
   expect(new Set(revisions).size).toBe(3);
   disk.makeRoom();
   await tick();
-  expect(database.operations.get(id)).toEqual(got as Operation);
+  expect(database.operations.get(id)).toEqual(fetched as Operation);
 });
 
-test("the next operation need not wait for the end of the one before to be tried again", () => {
-  const disk = new Disk();
-  const { state } = steadied(disk.below(memoryState()));
+test("starts the next operation without waiting for the retry of the previous one's end", () => {
+  const disk = new FillableDisk();
+  const { state } = createBuffered(disk.below(memoryState()));
   const begin = () => state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
   const first = begin();
   disk.fullAt = 0;
@@ -216,9 +219,9 @@ test("the next operation need not wait for the end of the one before to be tried
   expect(begin().ok).toBe(true);
 });
 
-test("an event of a transaction that is taken back is not written later", async () => {
-  const disk = new Disk();
-  const { state, tick } = steadied(disk.below(memoryState()));
+test("does not later write an event from a transaction that was rolled back", async () => {
+  const disk = new FillableDisk();
+  const { state, tick } = createBuffered(disk.below(memoryState()));
   const event = { atMs: 1, kind: "ca-rotated", severity: "info", message: "it was not" } as const;
   const work = () =>
     state.transaction(() => {
@@ -231,22 +234,22 @@ test("an event of a transaction that is taken back is not written later", async 
   expect(state.events.last()).toEqual([]);
 });
 
-test("a mistake of the program is no full disk: it is thrown", () => {
-  const { state } = steadied(memoryState());
+test("throws a programming error instead of treating it as a full disk", () => {
+  const { state } = createBuffered(memoryState());
   expect(() => state.operations.end("nothing", { phase: "succeeded" }, 1)).toThrow("no operation nothing");
 });
 
-test("what is left is written before the database is closed", () => {
+test("flushes buffered writes before the database is closed", () => {
   const database = memoryState();
-  const disk = new Disk();
+  const disk = new FillableDisk();
   let isWritten = false;
-  const below = disk.below(database);
+  const wrapped = disk.below(database);
   const add: State["events"]["add"] = (event) => {
-    const added = below.events.add(event);
+    const added = wrapped.events.add(event);
     isWritten = true;
     return added;
   };
-  const { state } = steadied({ ...below, events: { ...below.events, add } });
+  const { state } = createBuffered({ ...wrapped, events: { ...wrapped.events, add } });
   disk.fullAt = 0;
   state.events.add({ atMs: 1, kind: "applied", severity: "info", message: "m" });
   expect(isWritten).toBe(false);

@@ -1,10 +1,12 @@
 /**
- * The state, for a program that carries on while its disk can't be written: full, locked by somebody, failing for a while.
+ * Wraps the state database for a process that must keep running while the database cannot be written because it is
+ * full, locked or temporarily failing.
  *
- * How an operation goes, that it is over, and what is told of the node decides nothing: an apply in the middle must come to
- * the new state or back to the old one, and none may run for ever because its end found no room. These entries wait in
- * memory, in their order, and are written as soon as they can be; whoever asks is told of them all the same. All that
- * decides (begin, documents, baseline, claim, audit, transactions) fails as ever.
+ * Operation progress, operation results and events do not affect any decision. An apply must still reach the new state
+ * or roll back, and no operation may stay open because its end could not be written. These writes are therefore
+ * buffered in memory in order and flushed as soon as possible, and reads of operations already include them. Writes
+ * that do affect decisions (starting an operation, documents, baseline, claim, audit, transactions) still fail
+ * immediately.
  */
 import type { Clock } from "../../lib/core/ports.ts";
 import { isOver, type Operation } from "../../state/model.ts";
@@ -13,36 +15,38 @@ import { isSqliteError } from "../../state/sqlite.ts";
 import type { State } from "../../state/open.ts";
 
 const RETRY_MS = 2_000;
-/** How many entries may wait before those that are only shown are dropped; a disk may be full for weeks. */
-const SHOWN_AT_MOST = 1_000;
+/**
+ * Once this many writes are buffered, further display-only writes are dropped, because a disk may stay full for weeks.
+ */
+const MAX_BUFFERED_WRITES = 1_000;
 
-interface Unwritten {
+interface PendingWrite {
   readonly work: () => void;
-  /** What it makes of an operation. */
+  /** The write's effect on an operation, so that reads can include it before it is flushed. */
   readonly tells?: { readonly id: string; readonly change: (operation: Operation) => Operation };
 }
 
-interface Steadying {
+interface BufferPorts {
   readonly clock: Pick<Clock, "sleep">;
   readonly say: (line: string) => void;
 }
 
-export function steadyState(state: State, { clock, say }: Steadying): State {
-  const unwritten: Unwritten[] = [];
+export function steadyState(state: State, { clock, say }: BufferPorts): State {
+  const pending: PendingWrite[] = [];
   const closing = new AbortController();
   let isInTransaction = false;
-  let putOff = 0;
+  let deferredCount = 0;
 
-  /** Whether nothing is left. */
+  /** Writes the buffered entries in order. Returns true if none are left. */
   function flush(): boolean {
-    for (let next = unwritten[0]; next !== undefined; next = unwritten[0]) {
+    for (let next = pending[0]; next !== undefined; next = pending[0]) {
       try {
         next.work();
       } catch (thrown) {
         if (isSqliteError(thrown)) return false;
         say(`left out of the record: ${String(thrown)}`);
       }
-      unwritten.shift();
+      pending.shift();
     }
     return true;
   }
@@ -56,10 +60,10 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
     }
   }
 
-  function write(work: () => void, is: "needed" | "shown", tells?: Unwritten["tells"]): void {
-    // What is taken back as a whole must not be written later.
+  function write(work: () => void, importance: "needed" | "shown", tells?: PendingWrite["tells"]): void {
+    // Never buffer a write inside a transaction, or it could be written after the transaction was rolled back.
     if (isInTransaction) return work();
-    if (unwritten.length === 0) {
+    if (pending.length === 0) {
       try {
         return work();
       } catch (thrown) {
@@ -68,25 +72,25 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
         void retry();
       }
     }
-    if (is === "shown" && unwritten.length >= SHOWN_AT_MOST) return;
-    putOff += 1;
-    unwritten.push({ work, ...(tells === undefined ? {} : { tells }) });
+    if (importance === "shown" && pending.length >= MAX_BUFFERED_WRITES) return;
+    deferredCount += 1;
+    pending.push({ work, ...(tells === undefined ? {} : { tells }) });
   }
 
-  /** As it will be once all is written. */
-  const told = (operation: Operation): Operation =>
-    unwritten.reduce((at, { tells }) => (tells?.id === operation.id ? tells.change(at) : at), operation);
+  /** Returns the operation as it will be once all buffered writes are flushed. */
+  const withPendingChanges = (operation: Operation): Operation =>
+    pending.reduce((current, { tells }) => (tells?.id === operation.id ? tells.change(current) : current), operation);
 
   const { operations, events } = state;
-  const steady: Operations = {
+  const bufferedOperations: Operations = {
     ...operations,
     begin(input) {
-      // The one before may be over, and only its end unwritten.
+      // Flush first, because the previous operation may have ended with only its end still buffered.
       flush();
       return operations.begin(input);
     },
-    plan: (...given) => write(() => operations.plan(...given), "needed"),
-    step: (...given) => write(() => operations.step(...given), "shown"),
+    plan: (...args) => write(() => operations.plan(...args), "needed"),
+    step: (...args) => write(() => operations.step(...args), "shown"),
     message: (id, message, atMs) =>
       write(() => operations.message(id, message, atMs), "shown", {
         id,
@@ -94,7 +98,7 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
       }),
     phase: (id, phase, atMs) =>
       write(() => operations.phase(id, phase, atMs), "needed", { id, change: (before) => ({ ...before, phase }) }),
-    adopt: (...given) => write(() => operations.adopt(...given), "needed"),
+    adopt: (...args) => write(() => operations.adopt(...args), "needed"),
     end(id, outcome, atMs) {
       let ended: Operation | undefined;
       write(() => void (ended = operations.end(id, outcome, atMs)), "needed", {
@@ -104,24 +108,24 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
       if (ended !== undefined) return ended;
       const before = operations.get(id);
       if (before === undefined) throw new Error(`no operation ${id}`);
-      return told(before);
+      return withPendingChanges(before);
     },
     get(id) {
       const operation = operations.get(id);
-      return operation === undefined ? undefined : told(operation);
+      return operation === undefined ? undefined : withPendingChanges(operation);
     },
-    list: (...given) => operations.list(...given).map(told),
+    list: (...args) => operations.list(...args).map(withPendingChanges),
     running() {
       const operation = operations.running();
-      const now = operation === undefined ? undefined : told(operation);
+      const now = operation === undefined ? undefined : withPendingChanges(operation);
       return now === undefined || isOver(now.phase) ? undefined : now;
     },
-    revision: (id) => operations.revision(id) + unwritten.filter(({ tells }) => tells?.id === id).length,
+    revision: (id) => operations.revision(id) + pending.filter(({ tells }) => tells?.id === id).length,
   };
   return {
     ...state,
-    operations: steady,
-    revision: () => state.revision() + putOff,
+    operations: bufferedOperations,
+    revision: () => state.revision() + deferredCount,
     events: {
       ...events,
       add(event) {

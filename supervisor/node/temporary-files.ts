@@ -1,48 +1,57 @@
-/** What a program that was killed in the middle of a write left behind: up to a whole file, with its secrets. */
+/**
+ * Removes temporary files left by a process that was killed during a write. They may hold a complete file, including
+ * secrets.
+ */
 import type { Paths } from "../../lib/core/paths.ts";
 import { STATE_FOLDERS } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { temporaryWriter } from "../../lib/core/temporary.ts";
 import { KEPT_ETC } from "../../provision/parts/table.ts";
 
-/** Deeper than anything that we keep. */
+/** This depth is greater than that of any directory Corium writes. */
 const MAX_DEPTH = 8;
-/** No write takes this long. */
-const OLD_MS = 600_000;
+/** No write takes this long, so an older temporary file is abandoned. */
+const STALE_AFTER_MS = 600_000;
 
 export interface SweepInput {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir" | "runDir">;
-  /** The folders that we write below /etc; elsewhere than on a node they are somebody else's. */
+  /**
+   * True on a Corium node. Directories under /etc are cleaned only there, because elsewhere they do not belong to
+   * Corium.
+   */
   readonly isNode: boolean;
 }
 
-/** At the daemon's start. Only our own pattern, in our own folders, of writers that are gone. Returns what was removed. */
+/**
+ * Runs at daemon startup and returns the removed paths. It removes only files with Corium's temporary name pattern, in
+ * Corium's own directories, whose writer has exited.
+ */
 export async function removeTemporaries({ host, paths, isNode }: SweepInput): Promise<readonly string[]> {
-  const folders = isNode ? KEPT_ETC.filter((path) => path.endsWith("/")).map((path) => path.slice(0, -1)) : [];
+  const etcDirectories = isNode ? KEPT_ETC.filter((path) => path.endsWith("/")).map((path) => path.slice(0, -1)) : [];
   const removed: string[] = [];
-  const ours = STATE_FOLDERS.map((name) => `${paths.stateDir}/${name}`);
-  for (const folder of [...ours, ...folders]) await sweep(host, folder, MAX_DEPTH, removed);
-  // Data disks may be mounted below these: not looked at, however many files they hold.
-  for (const folder of [paths.stateDir, paths.runDir, ...(isNode ? ["/etc"] : [])])
-    await sweep(host, folder, 0, removed);
+  const stateDirectories = STATE_FOLDERS.map((name) => `${paths.stateDir}/${name}`);
+  for (const directory of [...stateDirectories, ...etcDirectories]) await sweep(host, directory, MAX_DEPTH, removed);
+  // Do not descend into these directories, because data disks with any number of files may be mounted under them.
+  for (const directory of [paths.stateDir, paths.runDir, ...(isNode ? ["/etc"] : [])])
+    await sweep(host, directory, 0, removed);
   return removed;
 }
 
-async function sweep(host: Host, folder: string, depth: number, removed: string[]): Promise<void> {
-  const names = await host.files.list(folder);
+async function sweep(host: Host, directory: string, depth: number, removed: string[]): Promise<void> {
+  const names = await host.files.list(directory);
   for (const name of names.ok ? names.value : []) {
-    const path = `${folder}/${name}`;
-    const writer = temporaryWriter(name);
-    if (writer === undefined && depth === 0) continue;
+    const path = `${directory}/${name}`;
+    const writerPid = temporaryWriter(name);
+    if (writerPid === undefined && depth === 0) continue;
     const stat = await host.files.stat(path, { noFollow: true });
     if (!stat.ok || stat.value === null) continue;
     const { kind, mtimeMs } = stat.value;
     if (kind === "directory" && depth > 0) await sweep(host, path, depth - 1, removed);
-    if (writer === undefined || (kind !== "file" && kind !== "symlink")) continue;
-    // A number may have been given to another process since.
-    const isOld = mtimeMs < host.clock.nowMs() - OLD_MS;
-    if (!isOld && (await isRunning(host, writer))) continue;
+    if (writerPid === undefined || (kind !== "file" && kind !== "symlink")) continue;
+    // Remove an old file even if its PID is running, because the PID may have been reused.
+    const isOld = mtimeMs < host.clock.nowMs() - STALE_AFTER_MS;
+    if (!isOld && (await isRunning(host, writerPid))) continue;
     if ((await host.files.remove(path)).ok) removed.push(path);
   }
 }

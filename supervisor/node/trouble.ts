@@ -1,6 +1,6 @@
-/** The type in which watches report problems to the node's health. */
+/** Defines the type in which watches report problems to the node's health status. */
 
-/** What a watch has found wrong, and not seen mended since. */
+/** A problem that a watch has found and has not yet seen resolved. */
 export interface Trouble {
   readonly name: string;
   readonly message: string;

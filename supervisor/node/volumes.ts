@@ -1,4 +1,7 @@
-/** Encrypted volumes of the node as the API has them: which there are, recovery keys, opening one by hand. */
+/**
+ * Implements the API's operations on encrypted volumes: listing them, creating recovery keys and unlocking one
+ * manually.
+ */
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -13,9 +16,9 @@ import { escapePath } from "../../lib/core/unit-escape.ts";
 import { documentReader } from "./known-document.ts";
 
 export interface VolumeOpened {
-  /** The TPM opens it again from the next boot on. */
+  /** True if the volume was bound to the TPM again, so it unlocks automatically from the next boot. */
   readonly isBoundAnew: boolean;
-  /** Open all the same: what did not work after that. */
+  /** Errors from the steps after unlocking. The volume is open despite them. */
   readonly problems: readonly AppError[];
 }
 
@@ -26,7 +29,7 @@ export interface Volumes {
   unlock(volume: KnownVolume, key: Secret): Promise<Result<VolumeOpened, AppError>>;
 }
 
-/** The document's volumes that the node has made; also while its first boot is not over yet. */
+/** Returns the document's encrypted volumes that the node has created, even if its first boot has not finished yet. */
 export function knownVolumes(
   document: Document | undefined,
   state: Pick<State, "owned" | "journal">,
@@ -36,24 +39,24 @@ export function knownVolumes(
     const intent = state.journal
       .intents()
       .find(({ stepId, closedAtMs }) => stepId === `luks:${name}:format` && closedAtMs !== undefined);
-    const made = intent?.step as { readonly uuid?: unknown } | undefined;
-    const uuid = owned.find((each) => each.name === name)?.uuid ?? made?.uuid;
+    const formatStep = intent?.step as { readonly uuid?: unknown } | undefined;
+    const uuid = owned.find((each) => each.name === name)?.uuid ?? formatStep?.uuid;
     return typeof uuid === "string" ? [{ name, uuid, unlock }] : [];
   });
 }
 
 export function nodeVolumes(host: Host, state: State): Volumes {
-  const readKnown = documentReader(state);
+  const readDocument = documentReader(state);
   const read = volumeReader(host);
-  const event = (kind: string, severity: "info" | "warning", message: string): void =>
+  const addEvent = (kind: string, severity: "info" | "warning", message: string): void =>
     void state.events.add({ atMs: host.clock.nowMs(), kind, severity, message });
   return {
     read,
-    known: () => knownVolumes(readKnown()?.document, state),
+    known: () => knownVolumes(readDocument()?.document, state),
     async recovery(volume, isReplacing) {
       const minted = await mintRecoveryKey(host, volume, isReplacing);
       read.forget();
-      if (minted.ok) event("recovery-key", "info", `a recovery key of volume ${volume.name} was made and given out`);
+      if (minted.ok) addEvent("recovery-key", "info", `a recovery key of volume ${volume.name} was made and given out`);
       return minted;
     },
     async unlock(volume, key) {
@@ -61,27 +64,30 @@ export function nodeVolumes(host: Host, state: State): Volumes {
       if (!opened.ok) return opened;
       read.forget();
       const { isBoundAnew, problem } = opened.value;
-      event("volume-unlocked", "info", `volume ${volume.name} was opened by hand`);
-      if (isBoundAnew) event("volume-bound", "info", `volume ${volume.name} is bound to the TPM as it measures now`);
-      const started = await startWhatWaited(host, readKnown()?.document, volume.name);
+      addEvent("volume-unlocked", "info", `volume ${volume.name} was opened by hand`);
+      if (isBoundAnew) addEvent("volume-bound", "info", `volume ${volume.name} is bound to the TPM as it measures now`);
+      const started = await startDependentUnits(host, readDocument()?.document, volume.name);
       const problems = [...(problem === undefined ? [] : [problem]), ...started];
-      for (const each of problems) event("volume-problem", "warning", each.message);
+      for (const each of problems) addEvent("volume-problem", "warning", each.message);
       return ok({ isBoundAnew, problems });
     },
   };
 }
 
-/** systemd gave up on the mount, and on k0s if that waits for it, when the volume stayed locked. */
-async function startWhatWaited(
+/**
+ * Starts the volume's mount and k0s. systemd gave up on the mount, and on k0s if it depends on the mount, while the
+ * volume was locked.
+ */
+async function startDependentUnits(
   { systemd }: Host,
   document: Document | undefined,
   name: string,
 ): Promise<readonly AppError[]> {
-  const point = document?.luks.find((spec) => spec.name === name)?.mountPoint;
-  if (document === undefined || point === undefined) return [];
-  const unit = `${escapePath(point)}.mount`;
+  const mountPoint = document?.luks.find((spec) => spec.name === name)?.mountPoint;
+  if (document === undefined || mountPoint === undefined) return [];
+  const unit = `${escapePath(mountPoint)}.mount`;
   const found = await systemd.status(unit);
-  // Its first boot never got as far: bootstrap makes and starts it.
+  // If first boot never created the mount unit, bootstrap will create and start it.
   if (!found.ok || found.value.loadState !== "loaded") return [];
   await systemd.resetFailed(unit);
   const mounted = await systemd.start(unit);
@@ -95,7 +101,10 @@ async function startWhatWaited(
   return started.ok ? [] : [started.error];
 }
 
-/** Said once per boot: such a volume is lost with its TPM, and the TPM says no after a change of firmware. */
+/**
+ * Warns once per boot about TPM-bound volumes without a recovery key. Such a volume is lost if the TPM fails or refuses
+ * to unlock it after a firmware change.
+ */
 export async function remindOfRecovery(
   host: Host,
   state: State,

@@ -8,24 +8,24 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { daemonWatches } from "../watches/all.ts";
 import { remembered, watcher } from "./watch-loop.ts";
 
-test("a look that throws is said and tried again, and a wake during a look is not lost", async () => {
-  const said: string[] = [];
-  const ending = new AbortController();
+test("logs and retries a poll that throws, and does not lose a wake-up during a poll", async () => {
+  const logged: string[] = [];
+  const controller = new AbortController();
   const look = async (): Promise<void> => {
-    if (said.length === 2) return ending.abort();
+    if (logged.length === 2) return controller.abort();
     loop.wake();
     throw new Error("no answer");
   };
   const loop = watcher(
-    { host: fakeHost(), say: (line) => said.push(line) },
+    { host: fakeHost(), say: (line) => logged.push(line) },
     { look, pollMs: undefined, failure: "blind" },
   );
-  await loop.watch(ending.signal);
-  expect(said).toEqual(["blind: no answer", "blind: no answer"]);
+  await loop.watch(controller.signal);
+  expect(logged).toEqual(["blind: no answer", "blind: no answer"]);
 });
 
 test.each(['["a', "null", "{}", "7"])(
-  "a memory file with %s counts as empty, and is written on a change only",
+  "treats a memory file containing %s as empty, and writes it only on change",
   async (text) => {
     const [host, memoryPath] = [fakeHost(), "/run/corium/some.json"];
     host.put(memoryPath, text);
@@ -47,31 +47,31 @@ test.each([
   [{ isOwnBoard: false }, "arrays config-state"],
   [{ isNode: false }, "config-state"],
   [{ hasState: false }, ""],
-])("with %j the daemon's watches read these memories: %s", async (other, names) => {
+])("with %j the daemon's watches read these memory files: %s", async (overrides, names) => {
   const fake = fakeHost();
   const read = new Set<string>();
   const readText: Host["files"]["readText"] = (path, limit) => {
     for (const name of /^\/run\/corium\/(.*)\.json$/.exec(path)?.slice(1) ?? []) read.add(name);
     return fake.files.readText(path, limit);
   };
-  const said: string[] = [];
-  const ending = new AbortController();
+  const logged: string[] = [];
+  const controller = new AbortController();
   await daemonWatches({
     host: { ...fake, files: { ...fake.files, readText } },
     state: memoryState(),
     paths: nodePaths(),
     version: "1",
-    say: (line) => said.push(line),
+    say: (line) => logged.push(line),
     parse: () => ({ findings: [] }),
     inventory: async () => fail("unused", "no disks"),
     identities: async () => new Map(),
     config: {
       watchPaths: () => ({ close: () => undefined }),
       read: async () => {
-        ending.abort();
+        controller.abort();
         return { state: "in-sync", reasons: [] };
       },
     },
-  }).watch({ hasState: true, isNode: true, isOwnBoard: true, ...other }, ending.signal);
-  expect([[...read].toSorted().join(" "), said]).toEqual([names, []]);
+  }).watch({ hasState: true, isNode: true, isOwnBoard: true, ...overrides }, controller.signal);
+  expect([[...read].toSorted().join(" "), logged]).toEqual([names, []]);
 });

@@ -1,6 +1,6 @@
 /**
- * The one loop of all watches: look, tell what is new, remember what was told, sleep. The looks of one watch never
- * overlap, and a slow watch delays no other.
+ * Provides the loop that all watches share: poll, report what is new, remember what was reported, sleep. The polls of
+ * one watch never overlap, and a slow watch does not delay the others.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -10,11 +10,11 @@ import type { State } from "../../state/open.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { aborted } from "./aborted.ts";
 
-/** `Reads`: the repositories that a watch needs beside the events. */
+/** The dependencies of a watch. `Reads` names the state repositories it needs in addition to the event log. */
 export interface WatchPorts<Reads extends keyof State = never> {
   readonly host: Host;
   readonly state: Pick<State, "events" | Reads>;
-  /** The file of its memory, under /run. */
+  /** The file under /run in which the watch remembers what it has reported. */
   readonly memoryPath: string;
   readonly say: (line: string) => void;
 }
@@ -24,10 +24,10 @@ export function tell({ host, state }: Pick<WatchPorts, "host" | "state">, ...eve
   for (const event of events) state.events.add({ atMs, ...event });
 }
 
-/** What a watch saw and told in this boot, so that a restarted daemon does not tell it again. */
+/** Stores what a watch has seen and reported during this boot, so that a restarted daemon does not report it again. */
 export interface Remembered<T> {
   value: T;
-  /** A file that is missing or damaged counts as empty: everything is told once more. */
+  /** Loads the stored value. A missing or damaged file counts as empty, so everything is reported once more. */
   load(): Promise<void>;
   /** Writes the value if it has changed. */
   save(): Promise<Result<void, AppError>>;
@@ -39,7 +39,7 @@ export function remembered<T>({ host, memoryPath }: Pick<WatchPorts, "host" | "m
     value: empty,
     async load() {
       const text = await host.files.readText(memoryPath);
-      this.value = text.ok ? parseLike(empty, text.value) : empty;
+      this.value = text.ok ? parseWithSameShape(empty, text.value) : empty;
       saved = JSON.stringify(this.value);
     },
     async save() {
@@ -51,40 +51,40 @@ export function remembered<T>({ host, memoryPath }: Pick<WatchPorts, "host" | "m
   };
 }
 
-function parseLike<T>(empty: T, text: string): T {
+function parseWithSameShape<T>(empty: T, text: string): T {
   const value = parseJson(text);
-  const isLike = empty === undefined || Array.isArray(value) === Array.isArray(empty);
-  return typeof value === "object" && value !== null && isLike ? (value as T) : empty;
+  const hasSameShape = empty === undefined || Array.isArray(value) === Array.isArray(empty);
+  return typeof value === "object" && value !== null && hasSameShape ? (value as T) : empty;
 }
 
-interface Watch {
+interface WatchOptions {
   readonly look: () => Promise<void>;
-  /** Loaded before the first look, saved after each. */
+  /** State that is loaded before the first poll and saved after each one. */
   readonly memory?: Remembered<unknown>;
-  /** The pause after a look; undefined: until it is woken. */
+  /** The pause after each poll. If undefined, the watch sleeps until it is woken. */
   readonly pollMs: number | (() => number) | undefined;
-  /** A further pause, which waking does not shorten. */
+  /** An additional pause after each poll, which `wake` does not shorten. */
   readonly settleMs?: number;
-  /** The time from the boot to the first look. */
+  /** The minimum time from boot to the first poll. */
   readonly bootMs?: number;
-  /** What is said when a look throws; the next one tries again. */
+  /** The message prefix that is logged when a poll throws. The next poll tries again. */
   readonly failure: string;
-  /** A look may take long, and a daemon that stops does not wait for it. */
+  /** Set this if a poll can take a long time, so that a stopping daemon does not wait for it. */
   readonly isSlow?: true;
 }
 
 export interface Watcher {
-  /** One look with all that follows from it. */
+  /** Runs one poll and saves the watch's memory. */
   readonly round: () => Promise<void>;
-  /** Ends the pause; during a look, the pause that follows. */
+  /** Ends the current pause early. If called during a poll, it skips the pause that follows. */
   readonly wake: () => void;
-  /** One round after another, until the signal. */
+  /** Polls repeatedly until the signal is aborted. */
   readonly watch: (signal: AbortSignal) => Promise<void>;
 }
 
 export function watcher(
   { host, say }: { readonly host: Pick<Host, "clock">; readonly say: WatchPorts["say"] },
-  { look, memory, pollMs, settleMs, bootMs, failure, isSlow }: Watch,
+  { look, memory, pollMs, settleMs, bootMs, failure, isSlow }: WatchOptions,
 ): Watcher {
   let pause = new AbortController();
   const wake = (): void => pause.abort();
@@ -95,19 +95,20 @@ export function watcher(
   }
 
   async function watch(signal: AbortSignal): Promise<void> {
-    const complain = (thrown: unknown): void => {
+    const logFailure = (thrown: unknown): void => {
       if (!(isSlow && signal.aborted)) say(`${failure}: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
     };
-    let leaveLook: (() => void) | undefined;
-    if (isSlow) signal.addEventListener("abort", () => leaveLook?.(), { once: true });
+    let abandonPoll: (() => void) | undefined;
+    if (isSlow) signal.addEventListener("abort", () => abandonPoll?.(), { once: true });
     signal.addEventListener("abort", wake, { once: true });
     await memory?.load();
     if (bootMs !== undefined) await host.clock.sleep(Math.max(0, bootMs - host.clock.monotonicMs()), signal);
     while (!signal.aborted) {
       pause = new AbortController();
-      // A promise for each look: one that all looks raced against would hold on to every one of them.
-      const left = new Promise<void>((resolve) => (leaveLook = resolve));
-      await Promise.race([round().catch(complain), left]);
+      // Create a new promise for each poll. Racing every poll against one shared promise would keep all of them in
+      // memory.
+      const abandoned = new Promise<void>((resolve) => (abandonPoll = resolve));
+      await Promise.race([round().catch(logFailure), abandoned]);
       if (pollMs === undefined) await aborted(pause.signal);
       else await host.clock.sleep(typeof pollMs === "number" ? pollMs : pollMs(), pause.signal);
       if (settleMs !== undefined) await host.clock.sleep(settleMs, signal);

@@ -1,4 +1,7 @@
-/** An add-on is uninstalled as an operation, after its volumes were named. An apply then lets it leave the document. */
+/**
+ * Uninstalls an add-on as an operation, after showing which volumes it will delete. A later apply can then remove the
+ * add-on from the document.
+ */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
 import { readCharts } from "../../k0s/charts/ask.ts";
 import type { Release } from "../../k0s/charts/parse.ts";
@@ -16,7 +19,7 @@ const STEPS = {
   gone: { id: "addon:gone", title: "make sure that it is gone" },
 } as const;
 
-const NEXT =
+const NEXT_STEP_HINT =
   "take it out of the document and apply that, to every controller: until then a start of k0s installs it anew";
 
 export interface PlannedRemoval {
@@ -44,7 +47,7 @@ export async function planRemoval(host: Host, name: string): Promise<Result<Plan
     consequences: [
       `helm deletes what release ${release.name} in ${release.namespace} made; with a namespace or a kind of object among that goes all that is in it or of it, also volumes that are not named here`,
       "it can be installed again by a restart of k0s, but what was deleted does not come back",
-      `afterwards ${NEXT}`,
+      `afterwards ${NEXT_STEP_HINT}`,
     ],
     confirmation: sha256Of(JSON.stringify([name, release, volumes])),
   };
@@ -66,6 +69,10 @@ async function remove(host: Host, run: Run, { name, release }: PlannedRemoval): 
   const wait = () => waitUntilGone({ host, report: run.report }, name, release);
   const gone = deleted.ok ? await run.step(STEPS.gone, wait) : deleted;
   if (gone.ok)
-    return run.succeed({ kind: "addon-removed", severity: "info", message: `add-on ${name} is gone; ${NEXT}` });
+    return run.succeed({
+      kind: "addon-removed",
+      severity: "info",
+      message: `add-on ${name} is gone; ${NEXT_STEP_HINT}`,
+    });
   run.fail(formatError(gone.error), { kind: "addon-remove-failed", severity: "error", message: gone.error.message });
 }

@@ -1,4 +1,7 @@
-/** The start of an array that a person confirms, and of what waited for the array: volume, mounts, k0s. */
+/**
+ * Starts a stopped RAID array after an operator confirms it, then starts what depends on it: the encrypted volume,
+ * mounts and k0s.
+ */
 import type { ArrayStartAnswer, StoppedArrayAnswer } from "../../api/wire.ts";
 import { arrayName } from "../../config/device.ts";
 import type { Document } from "../../config/document.ts";
@@ -26,28 +29,31 @@ import type { DiskReplacing } from "./disk-replace.ts";
 import { documentReader } from "../node/known-document.ts";
 
 export interface ArrayStarts {
-  /** Only reads. */
+  /** Lists the stopped arrays without changing anything. */
   stopped(): Promise<Result<readonly StoppedArrayAnswer[], AppError>>;
   start(name: string, confirmation: string): Promise<Result<ArrayStartAnswer, AppError>>;
 }
 
-type Starting = Pick<DiskReplacing, "host" | "state" | "identities" | "inventory">;
+type ArrayStartPorts = Pick<DiskReplacing, "host" | "state" | "identities" | "inventory">;
 
-/** Operations that start and stop arrays themselves. Others may be waiting for this very array. */
-const EXCLUSIVE = new Set(["bootstrap", "install", "reset"]);
+/**
+ * Only these operations block an array start, because they start and stop arrays themselves. Other operations may be
+ * waiting for this very array.
+ */
+const CONFLICTING_OPERATIONS = new Set(["bootstrap", "install", "reset"]);
 
-export function arrayStarts(starting: Starting): ArrayStarts {
-  const readKnown = documentReader(starting.state);
+export function arrayStarts(ports: ArrayStartPorts): ArrayStarts {
+  const readDocument = documentReader(ports.state);
   return {
     async stopped() {
-      const found = await findStopped(starting, readKnown()?.document);
-      return found.ok ? ok(found.value.map(answerOf)) : found;
+      const found = await findStopped(ports, readDocument()?.document);
+      return found.ok ? ok(found.value.map(toResponse)) : found;
     },
-    start: (name, confirmation) => startConfirmed(starting, readKnown()?.document, name, confirmation),
+    start: (name, confirmation) => startConfirmed(ports, readDocument()?.document, name, confirmation),
   };
 }
 
-const answerOf = ({ name, plan, absent }: StoppedArray): StoppedArrayAnswer => ({
+const toResponse = ({ name, plan, absent }: StoppedArray): StoppedArrayAnswer => ({
   name,
   start: plan.start,
   explanation: explainStart(name, plan, absent),
@@ -55,31 +61,34 @@ const answerOf = ({ name, plan, absent }: StoppedArray): StoppedArrayAnswer => (
 });
 
 async function findStopped(
-  starting: Starting,
+  ports: ArrayStartPorts,
   document: Document | undefined,
 ): Promise<Result<readonly StoppedArray[], AppError>> {
-  const { host, state } = starting;
+  const { host, state } = ports;
   const running = state.operations.running();
-  if (running !== undefined && EXCLUSIVE.has(running.kind)) return fail("busy", inTheWay(running));
+  if (running !== undefined && CONFLICTING_OPERATIONS.has(running.kind)) return fail("busy", inTheWay(running));
   if (await isAssembling(host))
     return fail("busy", "the boot is still waiting for members of its arrays", { hint: "try again in a minute" });
   if (document === undefined) return ok([]);
   let wanted: readonly WantedArray[] = state.owned.list().filter(({ kind }) => kind === "raid");
   const unrecorded = document.raid.filter(({ name }) => !wanted.some((each) => each.name === name));
   if (unrecorded.length > 0) {
-    const inventory = await starting.inventory();
+    const inventory = await ports.inventory();
     if (!inventory.ok) return inventory;
-    wanted = [...wanted, ...declaredOn(inventory.value, unrecorded)];
+    wanted = [...wanted, ...findDeclaredArrays(inventory.value, unrecorded)];
   }
-  const identities = await starting.identities();
+  const identities = await ports.identities();
   const reports = await readArrays(host, wanted, identities);
   const stopped = wanted.filter((_, at) => reports[at] !== undefined && isStopped(reports[at]));
-  const examined = await Promise.all(stopped.map((array) => examineStopped(starting, array, identities)));
+  const examined = await Promise.all(stopped.map((array) => examineStopped(ports, array, identities)));
   return ok(examined.filter((each) => each !== undefined));
 }
 
-/** A first boot records its arrays late. Until then: the array of the declared name, on exactly the declared disks. */
-function declaredOn(inventory: Inventory, specs: Document["raid"]): readonly WantedArray[] {
+/**
+ * Finds arrays that first boot has created but not yet recorded. An array matches if it has the declared name and
+ * exactly the declared disks.
+ */
+function findDeclaredArrays(inventory: Inventory, specs: Document["raid"]): readonly WantedArray[] {
   return specs.flatMap(({ name, devices, spares }) => {
     const found = [...devices, ...spares].map((ref) => resolveDevice(ref, inventory));
     const disks = found.flatMap((disk) => (disk.ok ? [disk.value] : []));
@@ -93,13 +102,13 @@ function declaredOn(inventory: Inventory, specs: Document["raid"]): readonly Wan
 }
 
 async function startConfirmed(
-  starting: Starting,
+  ports: ArrayStartPorts,
   document: Document | undefined,
   name: string,
   confirmation: string,
 ): Promise<Result<ArrayStartAnswer, AppError>> {
-  const { host, state } = starting;
-  const found = await findStopped(starting, document);
+  const { host, state } = ports;
+  const found = await findStopped(ports, document);
   if (!found.ok) return found;
   const array = found.value.find((each) => each.name === name);
   if (array === undefined || document === undefined) {
@@ -107,7 +116,7 @@ async function startConfirmed(
     return fail("not-stopped", `this node has no RAID 5 or 6 '${name}' that waits to be started`, { hint });
   }
   const { plan } = array;
-  if (plan.start === "impossible") return fail("too-few-members", answerOf(array).explanation.join("; "));
+  if (plan.start === "impossible") return fail("too-few-members", toResponse(array).explanation.join("; "));
   if (confirmation !== confirmationOf(plan)) {
     const hint = `\`cctl array start NODE ${name}\` shows them as they are now`;
     return fail("changed", `the members of array ${name} are not as they were confirmed`, { hint });
@@ -127,28 +136,33 @@ async function startConfirmed(
     const next = "`cctl retry`, or the key t of the console, goes on with the first boot";
     return ok({ array: name, message, next, problems: [] });
   }
-  const problems = await startWhatWaited(host, document, name);
+  const problems = await startDependentUnits(host, document, name);
   return ok({ array: name, message, next: "what waited for it is being started", problems });
 }
 
-/** systemd gives up on a device after 90 s, and with it on all that stands on it. Gives what could not be started. */
-async function startWhatWaited({ systemd }: Host, document: Document, name: string): Promise<readonly string[]> {
+/**
+ * Starts the units that depend on the array and returns the failures. systemd gives up on a missing device after 90 s,
+ * and on every unit that depends on it.
+ */
+async function startDependentUnits({ systemd }: Host, document: Document, name: string): Promise<readonly string[]> {
   const volumes = document.luks.filter(({ device }) => typeof device === "string" && arrayName(device) === name);
   for (const volume of volumes) {
     await systemd.resetFailed(cryptsetupUnit(volume.name));
     const opened = await systemd.start(cryptsetupUnit(volume.name));
     if (!opened.ok) return [`volume ${volume.name} stays locked: \`cctl luks unlock NODE ${volume.name}\` opens it`];
   }
-  const own = [...document.raid.filter((each) => each.name === name), ...volumes].flatMap(
+  const arrayMountPoints = [...document.raid.filter((each) => each.name === name), ...volumes].flatMap(
     ({ mountPoint }) => mountPoint ?? [],
   );
-  const points = mountPointsOf(document).filter((point) => own.some((top) => `${point}/`.startsWith(`${top}/`)));
-  const units = points.map((point) => `${escapePath(point)}.mount`);
-  if (points.some(isK0sMount)) units.push(`${unitOf(document)}.service`);
+  const mountPoints = mountPointsOf(document).filter((point) =>
+    arrayMountPoints.some((top) => `${point}/`.startsWith(`${top}/`)),
+  );
+  const units = mountPoints.map((point) => `${escapePath(point)}.mount`);
+  if (mountPoints.some(isK0sMount)) units.push(`${unitOf(document)}.service`);
   const problems: string[] = [];
   for (const unit of units) {
     await systemd.resetFailed(unit);
-    // The check of a large filesystem takes longer than anybody waits for an answer.
+    // Do not block, because checking a large filesystem takes longer than a client waits for a response.
     const started = await systemd.start(unit, { noBlock: true });
     if (!started.ok) problems.push(started.error.message);
   }

@@ -18,10 +18,10 @@ const MANIFEST = "/var/lib/k0s/manifests/site/one.yaml";
 const requester = { kind: "local" } as const;
 const running = { activeState: "active", subState: "running", loadState: "loaded" } as const;
 
-test("a power cut in an apply left the new manifests: their disk was mounted after everything had been put back", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "corium-cut-"));
+test("holds k0s and waits for the data disk before rolling back an apply that a power loss interrupted", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "corium-cut-"));
   try {
-    const paths = { database: join(folder, "corium.db"), marker: join(folder, "marker") };
+    const paths = { database: join(directory, "corium.db"), marker: join(directory, "marker") };
     const open = (): State => {
       const state = openState(paths);
       if (!state.ok) throw new Error(state.error.message);
@@ -33,41 +33,41 @@ test("a power cut in an apply left the new manifests: their disk was mounted aft
     });
     host.put(MANIFEST, "old");
     recordBaseline(before, DOCUMENT);
-    const begun = before.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
-    if (!begun.ok) throw new Error("busy");
+    const started = before.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
+    if (!started.ok) throw new Error("busy");
     const file = { path: MANIFEST, mode: 0o600, content: "new" };
     const plan = { files: [{ action: "write" as const, path: MANIFEST, file, diff: "" }] };
-    const taken = await takeSnapshot(host, {
+    const snapshot = await takeSnapshot(host, {
       stateDir: "/var/lib/corium",
-      operation: begun.value.id,
+      operation: started.value.id,
       plan,
       restarts: ["k0scontroller"],
       documentSha256: "another",
     });
-    expect(taken.ok).toBe(true);
+    expect(snapshot.ok).toBe(true);
     host.put(MANIFEST, "new");
     before.close();
 
-    // The next boot: the daemon is there long before the disk.
+    // At the next boot the daemon starts long before the disk is mounted.
     const opened = open();
-    // This very process still owns it; on a node the owner is gone.
+    // This test process still owns the operation, so fake it as abandoned. On a real node the owner has died.
     const abandoned = () => opened.operations.list().filter(({ phase }) => phase === "running");
     const state = { ...opened, operations: { ...opened.operations, abandoned } };
     const mount = host.unitTable.get("var-lib-k0s.mount");
     const k0s = host.unitTable.get("k0scontroller.service");
     if (mount === undefined || k0s === undefined) throw new Error("no such units");
     Object.assign(mount, { activeState: "inactive" });
-    const said: string[] = [];
-    const cut: CutApply = {
+    const logged: string[] = [];
+    const ports: CutApply = {
       host,
       paths: nodePaths(),
       state,
       version: "1",
       parse: (text, nowMs) => parseDocument(text, { nowMs }),
-      say: (line) => said.push(line),
+      say: (line) => logged.push(line),
     };
     const stopping = new AbortController();
-    const { waiting } = await recoverCutApplies(cut, stopping.signal);
+    const { waiting } = await recoverCutApplies(ports, stopping.signal);
     expect(waiting).toBeDefined();
     expect(host.text(MANIFEST)).toBe("new");
     expect(host.text(holdPath("/run/corium"))).toContain("not mounted");
@@ -75,7 +75,7 @@ test("a power cut in an apply left the new manifests: their disk was mounted aft
       phase: "running",
       message: expect.stringContaining("/var/lib/k0s"),
     });
-    expect(said).toHaveLength(1);
+    expect(logged).toHaveLength(1);
 
     Object.assign(mount, { activeState: "active" });
     await waiting;
@@ -85,6 +85,6 @@ test("a power cut in an apply left the new manifests: their disk was mounted aft
     expect(state.operations.list()[0]).toMatchObject({ phase: "rolled-back" });
     state.close();
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

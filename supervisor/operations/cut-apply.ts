@@ -1,6 +1,7 @@
 /**
- * What a power cut left of an apply, a hand-over, a restore or a trial, at the daemon's start. k0s is held until it is put back: it
- * would release a new add-on from the half of it, and uninstall it again with its data once the files are as before.
+ * Recovers at daemon startup from an apply, CNI handover, restore or trial boot that a power loss interrupted. k0s is
+ * held back until the rollback is complete. Otherwise it would install a new add-on from the half-applied files, and
+ * then uninstall it with its data once the files are restored.
  */
 import { recoverHandover } from "../../apply/handover/hand-over.ts";
 import { goOnWaiting } from "../../apply/operation.ts";
@@ -20,30 +21,35 @@ import { reconcileDocument } from "../node/reconcile-document.ts";
 import { recoverRestore } from "../restore/in-service.ts";
 import { closeCutOff, cutOff, runOf } from "../../state/runner.ts";
 
-const LOOK_MS = 2_000;
+const RETRY_INTERVAL_MS = 2_000;
 const K0S_UNITS = ["k0scontroller.service", "k0sworker.service"] as const;
 
 export interface CutApply extends ApplyDependencies {
   readonly paths: ApplyDependencies["paths"] & Pick<Paths, "runDir" | "config" | "resetIntent" | "resetErasing">;
-  /** Absent elsewhere than on a node. */
+  /** Absent when not running on a node. */
   readonly boot?: BootFacts | undefined;
   readonly say: (line: string) => void;
 }
 
 /**
- * Over at once in nearly every case. Else the promise inside is of the wait for a data disk, or for what else keeps a trial from
- * being taken back, which ends with everything put back and k0s started, or with the signal.
+ * Recovery nearly always finishes before this returns. If it must wait for a data disk, or for something else that
+ * blocks a trial rollback, `waiting` is set. That promise resolves once everything is rolled back and k0s is started,
+ * or when the signal is aborted.
  */
 export async function recoverCutApplies(
-  cut: CutApply,
+  ports: CutApply,
   signal: AbortSignal,
 ): Promise<{ readonly waiting?: Promise<void> }> {
-  // Should this program die on the way back, systemd would start k0s beside the next one.
-  if (isLeftChanged(cut)) await hold(cut, "a failed upgrade is being rolled back");
-  return (await attempt(cut)) === "waits" ? { waiting: wait(cut, signal) } : {};
+  // Hold k0s first. If this process died during the rollback, systemd would otherwise start k0s alongside the restarted
+  // daemon.
+  if (needsTrialRollback(ports)) await holdK0s(ports, "a failed upgrade is being rolled back");
+  return (await attemptRecovery(ports)) === "waits" ? { waiting: retryUntilRecovered(ports, signal) } : {};
 }
 
-/** On another board nothing is put back, for that may reach the cluster: it stays open for the boot after a move. */
+/**
+ * Used when the disk was booted in a different machine. Nothing is rolled back, because that could affect the cluster.
+ * An operation that needs a rollback stays open until the boot after the move is confirmed.
+ */
 export async function postponeCutApplies({
   host,
   paths,
@@ -53,25 +59,25 @@ export async function postponeCutApplies({
   closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, paths) });
 }
 
-async function wait(cut: CutApply, signal: AbortSignal): Promise<void> {
-  do await cut.host.clock.sleep(LOOK_MS);
-  while (!signal.aborted && (await attempt(cut)) === "waits");
+async function retryUntilRecovered(ports: CutApply, signal: AbortSignal): Promise<void> {
+  do await ports.host.clock.sleep(RETRY_INTERVAL_MS);
+  while (!signal.aborted && (await attemptRecovery(ports)) === "waits");
 }
 
-const trialOf = ({ state, boot }: CutApply) => boot && leftTrial({ state, boot });
+const findAbandonedTrial = ({ state, boot }: CutApply) => boot && leftTrial({ state, boot });
 
-function isLeftChanged(cut: CutApply): boolean {
-  const trial = trialOf(cut);
+function needsTrialRollback(ports: CutApply): boolean {
+  const trial = findAbandonedTrial(ports);
   return trial !== undefined && isToBePutBack(trial);
 }
 
-async function hold({ host, paths, say }: CutApply, reason: string): Promise<void> {
+async function holdK0s({ host, paths, say }: CutApply, reason: string): Promise<void> {
   const held = await host.files.write(holdPath(paths.runDir), `${reason}\n`, { mode: 0o644 });
   if (!held.ok) say(formatError(held.error));
 }
 
-/** Also the hold of a daemon before this one. */
-async function release({ host, paths, say }: CutApply): Promise<Result<void, AppError>> {
+/** Removes the k0s hold and starts k0s, even if an earlier daemon process set the hold. */
+async function releaseK0s({ host, paths, say }: CutApply): Promise<Result<void, AppError>> {
   const held = await host.files.stat(holdPath(paths.runDir));
   if (!held.ok) return held;
   if (held.value === null) return ok(undefined);
@@ -84,49 +90,54 @@ async function release({ host, paths, say }: CutApply): Promise<Result<void, App
   return released;
 }
 
-async function recover(cut: CutApply): Promise<Result<void, AppError>> {
-  const applies = await recoverApplies(cut);
-  if (cut.boot !== undefined) {
-    await endKeptTrial({ ...cut, boot: cut.boot });
-    await noteRenewal({ ...cut, boot: cut.boot });
+async function recover(ports: CutApply): Promise<Result<void, AppError>> {
+  const applies = await recoverApplies(ports);
+  if (ports.boot !== undefined) {
+    await endKeptTrial({ ...ports, boot: ports.boot });
+    await noteRenewal({ ...ports, boot: ports.boot });
   }
-  if (cut.boot !== undefined && trialOf(cut) !== undefined) {
-    // No waiting mends a damaged undo record, and the trial's snapshot does without.
-    return applies.ok || applies.error.code === "undo-record" ? recoverTrial({ ...cut, boot: cut.boot }) : applies;
+  if (ports.boot !== undefined && findAbandonedTrial(ports) !== undefined) {
+    // Waiting cannot fix a damaged undo record, and the trial's own snapshot does not need it.
+    return applies.ok || applies.error.code === "undo-record" ? recoverTrial({ ...ports, boot: ports.boot }) : applies;
   }
-  const handover = applies.ok ? await recoverHandover(cut) : applies;
-  return handover.ok ? recoverRestore(cut) : handover;
+  const handover = applies.ok ? await recoverHandover(ports) : applies;
+  return handover.ok ? recoverRestore(ports) : handover;
 }
 
-/** Operations stay open while it waits: nothing else is begun on a node that is neither the old one nor the new. */
-async function attempt(cut: CutApply): Promise<"over" | "waits"> {
-  const { host, state, boot, say } = cut;
-  const recovered = state.baseline.get() === undefined ? ok(undefined) : await recover(cut);
+/**
+ * Makes one recovery attempt. Operations stay open while it waits, so nothing else can start on a half-changed node.
+ */
+async function attemptRecovery(ports: CutApply): Promise<"over" | "waits"> {
+  const { host, state, boot, say } = ports;
+  const recovered = state.baseline.get() === undefined ? ok(undefined) : await recover(ports);
   if (!recovered.ok) {
     const isUnmounted = recovered.error.code === NOT_MOUNTED;
-    if (isUnmounted || trialOf(cut) !== undefined) {
-      announce(cut, `${isUnmounted ? "" : "the way back from a trial is tried again: "}${recovered.error.message}`);
-      await (isUnmounted || isLeftChanged(cut) ? hold(cut, recovered.error.message) : release(cut));
+    if (isUnmounted || findAbandonedTrial(ports) !== undefined) {
+      reportWaiting(
+        ports,
+        `${isUnmounted ? "" : "the way back from a trial is tried again: "}${recovered.error.message}`,
+      );
+      await (isUnmounted || needsTrialRollback(ports) ? holdK0s(ports, recovered.error.message) : releaseK0s(ports));
       return "waits";
     }
     say(formatError(recovered.error));
   }
-  if (recovered.ok) await goOnWaiting(cut);
-  closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, cut.paths) });
-  await reconcileDocument(cut);
-  // k0s starts after this, and imports the image bundles at once.
+  if (recovered.ok) await goOnWaiting(ports);
+  closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, ports.paths) });
+  await reconcileDocument(ports);
+  // Repair the import order now, because k0s imports the image bundles as soon as it starts.
   const ordered = await repairOrder(host);
   if (!ordered.ok) say(formatError(ordered.error));
-  const mayStart = boot === undefined ? ok(undefined) : await refuseOlderK0s({ ...cut, boot });
-  if (mayStart.ok) return (await release(cut)).ok ? "over" : "waits";
-  await hold(cut, [mayStart.error.message, mayStart.error.hint].filter(Boolean).join("; "));
+  const mayStart = boot === undefined ? ok(undefined) : await refuseOlderK0s({ ...ports, boot });
+  if (mayStart.ok) return (await releaseK0s(ports)).ok ? "over" : "waits";
+  await holdK0s(ports, [mayStart.error.message, mayStart.error.hint].filter(Boolean).join("; "));
   const message = formatError(mayStart.error);
   state.events.add({ atMs: host.clock.nowMs(), kind: "k0s-held", severity: "error", message });
   say(message);
   return "over";
 }
 
-function announce({ host, state, say }: CutApply, message: string): void {
+function reportWaiting({ host, state, say }: CutApply, message: string): void {
   const atMs = host.clock.nowMs();
   for (const { id, mayWait, message: before } of cutOff(state)) {
     if (mayWait !== true || before === message) continue;

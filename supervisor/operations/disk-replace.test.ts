@@ -10,7 +10,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import type { DiskReplacing } from "./disk-replace.ts";
 import { beginReplace, planReplace, resumeReplace } from "./disk-replace.ts";
 
-// A power cut at each of a few hundred calls.
+// The timeout is long because one test simulates a power loss at each of several hundred calls.
 setDefaultTimeout(60_000);
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
@@ -23,16 +23,19 @@ raid: [{ name: data, level: 1, devices: [{ serial: A }, { serial: B }], mountPoi
 `;
 const request = { array: "data", old: "B", new: "C", isWipeAllowed: true };
 
-type Seat = { slot: number | undefined; state: "in_sync" | "spare" | "faulty" };
+type MemberSlot = { slot: number | undefined; state: "in_sync" | "spare" | "faulty" };
 
-/** What survives a power cut: disks with their superblocks and signatures, and who sits in the mirror. */
-class Kernel {
+/**
+ * Fakes the md state that survives a power loss: the disks with their superblocks and signatures, and the mirror's
+ * members.
+ */
+class FakeMdKernel {
   readonly disks = new Map([
     ["vda", { serial: "A", superblock: true, isOld: false }],
     ["vdb", { serial: "B", superblock: true, isOld: false }],
     ["vdc", { serial: "C", superblock: false, isOld: true }],
   ]);
-  readonly seats = new Map<string, Seat>([
+  readonly seats = new Map<string, MemberSlot>([
     ["vda", { slot: 0, state: "in_sync" }],
     ["vdb", { slot: 1, state: "in_sync" }],
   ]);
@@ -44,7 +47,7 @@ class Kernel {
     return [...this.seats.values()].filter(({ state }) => state === "in_sync").length;
   }
 
-  /** A few looks later a rebuild is over, and who was replaced is out. */
+  /** Advances a rebuild. After a few polls it completes and the replaced member is marked faulty. */
   look(): void {
     const busy = [...this.seats].find(([, { slot, state }]) => state === "spare" && slot !== undefined);
     if (busy === undefined || (this.looks += 1) % 4 !== 0) return;
@@ -74,53 +77,54 @@ class Kernel {
   }
 
   mdadm(argv: readonly string[]): string | { readonly exitCode: number; readonly stderr: string } {
-    const no = (stderr: string) => ({ exitCode: 1, stderr: `mdadm: ${stderr}\n` });
+    const mdadmError = (stderr: string) => ({ exitCode: 1, stderr: `mdadm: ${stderr}\n` });
     const name = argv.at(-1)?.replace("/dev/", "") ?? "";
     const disk = this.disks.get(name);
     if (argv.includes("--detail")) {
       this.look();
       return `MD_UUID=${uuid}\nMD_DEVICES=2\nMD_NAME=any:data\n            Events : 34\n`;
     }
-    if (argv.includes("--examine")) return disk?.superblock === true ? `MD_UUID=${uuid}\n` : no("no superblock");
+    if (argv.includes("--examine"))
+      return disk?.superblock === true ? `MD_UUID=${uuid}\n` : mdadmError("no superblock");
     if (argv.includes("--remove") && (name === "failed" || name === "detached")) return "";
-    if (disk === undefined) return no(`no ${name}`);
+    if (disk === undefined) return mdadmError(`no ${name}`);
     const seat = this.seats.get(name);
     if (argv.includes("--zero-superblock")) {
-      if (seat !== undefined) return no("device is busy");
+      if (seat !== undefined) return mdadmError("device is busy");
       disk.superblock = false;
     } else if (argv.includes("--add")) {
-      if (disk.superblock) return no("not performing --add as that would convert it in to a spare");
-      if (disk.isOld) return no("it holds data");
+      if (disk.superblock) return mdadmError("not performing --add as that would convert it in to a spare");
+      if (disk.isOld) return mdadmError("it holds data");
       disk.superblock = true;
       this.seats.set(name, { slot: undefined, state: "spare" });
     } else if (argv.includes("--replace")) {
       const leaving = this.seats.get(argv[3]?.replace("/dev/", "") ?? "");
-      if (seat?.state !== "spare" || leaving?.state !== "in_sync") return no("not a spare");
-      if (this.isChecking) return no("device is busy");
+      if (seat?.state !== "spare" || leaving?.state !== "in_sync") return mdadmError("not a spare");
+      if (this.isChecking) return mdadmError("device is busy");
       seat.slot = leaving.slot;
     } else if (argv.includes("--remove")) {
-      if (seat?.state === "in_sync") return no("hot remove failed: device is busy");
+      if (seat?.state === "in_sync") return mdadmError("hot remove failed: device is busy");
       this.seats.delete(name);
     }
     return "";
   }
 }
 
-interface Rig {
+interface Fixture {
   readonly host: FakeHost;
-  readonly kernel: Kernel;
+  readonly kernel: FakeMdKernel;
   readonly state: State;
   readonly replacing: DiskReplacing;
 }
 
-function rig(): Rig {
-  const kernel = new Kernel();
+function setUp(): Fixture {
+  const kernel = new FakeMdKernel();
   const host: FakeHost = fakeHost({
     programs: {
       mdadm: ({ argv }) => {
-        const said = kernel.mdadm(argv);
+        const output = kernel.mdadm(argv);
         kernel.show(host);
-        return said;
+        return output;
       },
       lsblk: () =>
         JSON.stringify({
@@ -152,7 +156,7 @@ function rig(): Rig {
     atMs: 1,
   });
   state.owned.put(record);
-  // The volume lies on the array.
+  // This encrypted volume is on top of the array.
   state.owned.put({ ...record, kind: "luks", name: "secret", uuid: "v" });
   const replacing: DiskReplacing = {
     host,
@@ -166,7 +170,7 @@ function rig(): Rig {
   return { host, kernel, state, replacing };
 }
 
-function inventoryOf(kernel: Kernel): Inventory {
+function inventoryOf(kernel: FakeMdKernel): Inventory {
   const disks = [...kernel.disks].map(([name, { serial, superblock, isOld }]): Disk => {
     const path = `/dev/${name}`;
     const where = "the whole disk";
@@ -195,17 +199,17 @@ function inventoryOf(kernel: Kernel): Inventory {
   return { disks, arrays: [], unknown: [] };
 }
 
-async function begin({ replacing }: Rig): Promise<{ readonly ended: Promise<void> }> {
+async function begin({ replacing }: Fixture): Promise<{ readonly ended: Promise<void> }> {
   const planned = await planReplace(replacing, request);
   if (!planned.ok) throw new Error(planned.error.message);
   expect(planned.value.findings).toEqual([]);
-  const begun = beginReplace(replacing, request, planned.value, { kind: "local" });
-  if (begun.kind !== "begun") throw new Error("busy");
-  return begun;
+  const started = beginReplace(replacing, request, planned.value, { kind: "local" });
+  if (started.kind !== "begun") throw new Error("busy");
+  return started;
 }
 
-/** As the next daemon sees it: whoever ran the operation is gone. */
-const asNext = ({ replacing, state }: Rig): DiskReplacing => ({
+/** Returns the ports as a restarted daemon sees them, with the running operation abandoned. */
+const portsAfterRestart = ({ replacing, state }: Fixture): DiskReplacing => ({
   ...replacing,
   state: {
     ...state,
@@ -216,8 +220,8 @@ const asNext = ({ replacing, state }: Rig): DiskReplacing => ({
   },
 });
 
-function expectReplaced({ kernel, state }: Rig): void {
-  expect([...kernel.seats].map(([name, { slot, state: is }]) => `${name} ${slot} ${is}`)).toEqual([
+function expectReplaced({ kernel, state }: Fixture): void {
+  expect([...kernel.seats].map(([name, { slot, state: memberState }]) => `${name} ${slot} ${memberState}`)).toEqual([
     "vda 0 in_sync",
     "vdc 1 in_sync",
   ]);
@@ -228,13 +232,13 @@ function expectReplaced({ kernel, state }: Rig): void {
   expect(state.replacements.done()).toMatchObject([{ array: "data", old: { serial: "B" }, new: { serial: "C" } }]);
   expect(state.replacements.open()).toBeUndefined();
   expect(state.journal.intents().every(({ closedAtMs }) => closedAtMs !== undefined)).toBe(true);
-  // There was no moment with less than two whole copies.
+  // The mirror never had fewer than two complete copies.
   expect(kernel.leastActive).toBe(2);
 }
 
-describe("a disk of an array is replaced", () => {
-  test("a running check made the replacement fail", async () => {
-    const machine = rig();
+describe("replacing a disk in an array", () => {
+  test("stops a running scrub and completes", async () => {
+    const machine = setUp();
     machine.kernel.isChecking = true;
     machine.kernel.show(machine.host);
     machine.host.programs.set("tee", ({ argv, stdinText }) => {
@@ -246,8 +250,8 @@ describe("a disk of an array is replaced", () => {
     expectReplaced(machine);
   });
 
-  test("the old one serves until the new one has everything", async () => {
-    const machine = rig();
+  test("keeps the old disk active until the new one is in sync", async () => {
+    const machine = setUp();
     await (
       await begin(machine)
     ).ended;
@@ -262,26 +266,26 @@ describe("a disk of an array is replaced", () => {
     expect(machine.state.events.last().map(({ kind }) => kind)).toEqual(["disk-replaced"]);
   });
 
-  test("one at a time", async () => {
-    const machine = rig();
+  test("is refused while another operation is running", async () => {
+    const machine = setUp();
     const planned = await planReplace(machine.replacing, request);
     if (!planned.ok) throw new Error(planned.error.message);
-    const busy = rig();
+    const busy = setUp();
     busy.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     expect(beginReplace(busy.replacing, request, planned.value, { kind: "local" }).kind).toBe("busy");
     expect(busy.state.replacements.open()).toBeUndefined();
   });
 
-  test("the new disk dies in the rebuild: failed, said, and the record is as before", async () => {
-    const machine = rig();
+  test("fails with a reason and leaves the record unchanged if the new disk dies during the rebuild", async () => {
+    const machine = setUp();
     const { kernel, host, state } = machine;
     const { ended } = await begin(machine);
     host.programs.set("mdadm", ({ argv }) => {
       const seat = kernel.seats.get("vdc");
       if (seat?.slot !== undefined) seat.state = "faulty";
-      const said = kernel.mdadm(argv);
+      const output = kernel.mdadm(argv);
       kernel.show(host);
-      return said;
+      return output;
     });
     await ended;
     expect(state.operations.list()[0]?.phase).toBe("failed");
@@ -291,42 +295,42 @@ describe("a disk of an array is replaced", () => {
     expect(kernel.leastActive).toBe(2);
   });
 
-  test("a replacement that was cut off failed when the daemon was up before its array", async () => {
-    const machine = rig();
+  test("resumes after an interruption even if the daemon starts before the array", async () => {
+    const machine = setUp();
     const { host, kernel } = machine;
     const planned = await planReplace(machine.replacing, request);
     if (!planned.ok) throw new Error(planned.error.message);
     host.dieAt(1, "before");
-    const begun = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
-    if (begun.kind !== "begun") throw new Error("busy");
-    await begun.ended;
+    const started = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
+    if (started.kind !== "begun") throw new Error("busy");
+    await started.ended;
     host.crash();
     host.put("/proc/mdstat", "");
     const sleep = async (): Promise<void> => kernel.show(host);
-    await resumeReplace({ ...asNext(machine), host: { ...host, clock: { ...host.clock, sleep } } });
+    await resumeReplace({ ...portsAfterRestart(machine), host: { ...host, clock: { ...host.clock, sleep } } });
     expectReplaced(machine);
   });
 
-  test("power is lost at any call: the next start goes on, and the end is the same", async () => {
-    let deaths = 0;
+  test("resumes and reaches the same end state after a power loss at any call", async () => {
+    let powerLosses = 0;
     for (const when of ["before", "after"] as const) {
       for (let call = 1; ; call += 1) {
-        const machine = rig();
+        const machine = setUp();
         const { host, kernel, state } = machine;
         const planned = await planReplace(machine.replacing, request);
         if (!planned.ok) throw new Error(planned.error.message);
         host.dieAt(call, when);
-        const begun = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
-        if (begun.kind !== "begun") throw new Error("busy");
-        await begun.ended;
+        const started = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
+        if (started.kind !== "begun") throw new Error("busy");
+        await started.ended;
         if (state.replacements.open() === undefined) break;
-        deaths += 1;
+        powerLosses += 1;
         host.crash();
         kernel.show(host);
-        await resumeReplace(asNext(machine));
+        await resumeReplace(portsAfterRestart(machine));
         expectReplaced(machine);
       }
     }
-    expect(deaths).toBeGreaterThan(50);
+    expect(powerLosses).toBeGreaterThan(50);
   });
 });

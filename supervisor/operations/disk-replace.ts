@@ -1,6 +1,6 @@
 /**
- * Puts one disk in the place of another in an array that runs, as one operation. It may take hours, for the array is
- * rebuilt in it; after a power cut or a restart of the daemon the same operation goes on.
+ * Replaces a disk in a running array, as one operation. The operation includes the rebuild and may take hours. After a
+ * power loss or a daemon restart the same operation resumes.
  */
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
@@ -36,105 +36,107 @@ export interface DiskReplacing {
   readonly parse: (text: string, nowMs: number) => { readonly document?: Document };
   readonly inventory: () => Promise<Result<Inventory, AppError>>;
   readonly identities: ReadIdentities;
-  /** The installation id of a mirrored system, whose disks are replaced like those of an array called "system". */
+  /**
+   * The installation ID if the system disk is mirrored. Its disks are replaced like those of an array named "system".
+   */
   readonly mirrored?: string;
   readonly say: (line: string) => void;
 }
 
 const START_POLL_MS = 5_000;
 
-/** What would be done, or why not. */
+/** Returns the replacement plan, or the reasons it is refused. This changes nothing. */
 export async function planReplace(
-  replacing: DiskReplacing,
+  ports: DiskReplacing,
   request: ReplaceRequest,
-  begun?: Replacement,
+  resumed?: Replacement,
 ): Promise<Result<ReplacePlan, AppError>> {
-  const { host, state, mirrored } = replacing;
-  const inventory = await replacing.inventory();
+  const { host, state, mirrored } = ports;
+  const inventory = await ports.inventory();
   if (!inventory.ok) return inventory;
   const owned = state.owned.list();
   const common = {
     request,
-    id: begun?.id ?? state.replacements.nextId(),
-    isResumed: begun !== undefined,
+    id: resumed?.id ?? state.replacements.nextId(),
+    isResumed: resumed !== undefined,
     inventory: inventory.value,
     owned,
     intents: state.journal.intents(),
   };
   if (mirrored !== undefined && request.array === SYSTEM_ARRAY) {
-    // Also before the node is in service: it is what the node stands on.
+    // A system disk can be replaced even before the node is in service, because the OS itself runs on it.
     const mirror = await readMirror(host, mirrored);
     return mirror.ok ? ok(planSystemDisk({ ...common, installation: mirrored, mirror: mirror.value })) : mirror;
   }
   const baseline = state.baseline.get();
   if (baseline === undefined) return fail("no-baseline", "this node is not in service, so it has no arrays");
-  const { document } = replacing.parse(baseline.document.text, ANY_TIME);
+  const { document } = ports.parse(baseline.document.text, ANY_TIME);
   if (document === undefined) return fail("baseline-unreadable", "the recorded document can't be read any more");
   const arrays = await readArrays(
     host,
     owned.filter(({ kind }) => kind === "raid").map(wantedArray),
-    await replacing.identities(),
+    await ports.identities(),
   );
   return ok(planReplacement({ ...common, document, arrays }));
 }
 
-/** The plan is made true in the background; the operation tells how far it is. */
+/** Starts executing the plan in the background. The returned operation reports the progress. */
 export function beginReplace(
-  replacing: DiskReplacing,
+  ports: DiskReplacing,
   request: ReplaceRequest,
   plan: ReplacePlan,
   requester: Requester,
 ): Begun {
-  const { host, state } = replacing;
+  const { host, state } = ports;
   const { replaced } = plan;
   if (replaced === undefined) throw new Error("a refused plan was begun");
-  const run = beginRun(replacing, "disk-replace", requester);
+  const run = beginRun(ports, "disk-replace", requester);
   if (!run.ok) return busyWith(run.error);
   const { isWipeAllowed } = request;
   const replacement = state.replacements.begin({ ...replaced, isWipeAllowed, begunAtMs: host.clock.nowMs() });
-  return { kind: "begun", operation: run.value.id, ended: carryOut(replacing, run.value, replacement, plan) };
+  return { kind: "begun", operation: run.value.id, ended: executeReplacement(ports, run.value, replacement, plan) };
 }
 
-/** At the daemon's start: what a power cut left in the middle. */
-export async function resumeReplace(replacing: DiskReplacing, signal?: AbortSignal): Promise<void> {
-  const { host, state } = replacing;
+/** Runs at daemon startup and resumes a disk replacement that a power loss interrupted. */
+export async function resumeReplace(ports: DiskReplacing, signal?: AbortSignal): Promise<void> {
+  const { host, state } = ports;
   const replacement = state.replacements.open();
-  const cut = cutOff(state).find(({ kind }) => kind === "disk-replace");
-  const run = cut === undefined ? undefined : takeOver(replacing, cut.id);
-  // The replacement's end was recorded, and the operation's was not.
+  const interrupted = cutOff(state).find(({ kind }) => kind === "disk-replace");
+  const run = interrupted === undefined ? undefined : takeOver(ports, interrupted.id);
+  // The replacement was recorded as finished, but its operation was not.
   if (replacement === undefined) return run?.succeed();
   if (run === undefined) return state.replacements.end(replacement.id, "failed", host.clock.nowMs());
-  if (await isYetToStart(replacing, replacement.array)) {
+  if (await isArrayAwaitingStart(ports, replacement.array)) {
     run.report(`waiting for array ${replacement.array} to be started`);
     do {
       await host.clock.sleep(START_POLL_MS, signal);
       if (signal?.aborted === true) return;
-    } while (await isYetToStart(replacing, replacement.array));
+    } while (await isArrayAwaitingStart(ports, replacement.array));
   }
-  const planned = await planReplace(replacing, requestOf(replacement), replacement);
-  if (!planned.ok) return conclude(replacing, run, replacement, planned);
+  const planned = await planReplace(ports, toReplaceRequest(replacement), replacement);
+  if (!planned.ok) return recordOutcome(ports, run, replacement, planned);
   const { findings } = planned.value;
   if (hasErrors(findings)) {
     const [first] = findings.filter(({ severity }) => severity === "error");
-    const why = fail("refused", first === undefined ? "it is refused now" : formatFinding(first));
-    return conclude(replacing, run, replacement, why);
+    const refusal = fail("refused", first === undefined ? "it is refused now" : formatFinding(first));
+    return recordOutcome(ports, run, replacement, refusal);
   }
-  await carryOut(replacing, run, replacement, planned.value);
+  await executeReplacement(ports, run, replacement, planned.value);
 }
 
-/** The array does not run, and the boot or a person is still to start it. */
-async function isYetToStart(replacing: DiskReplacing, name: string): Promise<boolean> {
-  const { host, state } = replacing;
+/** Returns true if the array is stopped and either the boot process or an operator has yet to start it. */
+async function isArrayAwaitingStart(ports: DiskReplacing, name: string): Promise<boolean> {
+  const { host, state } = ports;
   const array = state.owned.list().find((each) => each.kind === "raid" && each.name === name);
   if (array === undefined) return false;
   const isBootOver = await isStarted(host);
   const [report] = await readArrays(host, [array]);
   if (report === undefined || !isStopped(report)) return false;
   if (!isBootOver) return true;
-  return (await withAwaitedStart(replacing, report, array, await replacing.identities())).awaitsStart !== undefined;
+  return (await withAwaitedStart(ports, report, array, await ports.identities())).awaitsStart !== undefined;
 }
 
-function requestOf({ array, old, new: next, newLinks, isWipeAllowed }: Replacement): ReplaceRequest {
+function toReplaceRequest({ array, old, new: next, newLinks, isWipeAllowed }: Replacement): ReplaceRequest {
   const [link] = newLinks;
   return {
     array,
@@ -144,31 +146,31 @@ function requestOf({ array, old, new: next, newLinks, isWipeAllowed }: Replaceme
   };
 }
 
-async function carryOut(
-  replacing: DiskReplacing,
+async function executeReplacement(
+  ports: DiskReplacing,
   run: Run,
   replacement: Replacement,
   plan: ReplacePlan,
 ): Promise<void> {
-  const { host, state } = replacing;
+  const { host, state } = ports;
   run.plan(plan.steps);
   try {
     const result = await execute(plan.steps, replaceExecutors, {
       host,
       secrets: new Map(),
       journal: state.journal,
-      inventory: replacing.inventory,
+      inventory: ports.inventory,
       onStep: run.onStep,
       onMessage: run.report,
     });
-    conclude(replacing, run, replacement, result);
+    recordOutcome(ports, run, replacement, result);
   } catch (thrown) {
-    // The database is gone, or closed under a daemon that ends: the next one goes on.
-    replacing.say(`disk replacement: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+    // The database is unavailable or was closed by a stopping daemon. The next daemon resumes the operation.
+    ports.say(`disk replacement: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
   }
 }
 
-function conclude(
+function recordOutcome(
   { host, state }: DiskReplacing,
   run: Run,
   replacement: Replacement,
@@ -177,19 +179,20 @@ function conclude(
   const atMs = host.clock.nowMs();
   const { id, array, old, new: next } = replacement;
   state.transaction(() => {
-    // A volume that lies on the array is recorded with the same disks.
+    // An encrypted volume on the array is recorded with the same disks, so update every matching record.
     for (const each of result.ok ? state.owned.list() : [])
       if (each.disks.some((disk) => sameDisk(disk, old)))
         state.owned.put({ ...each, disks: each.disks.map((disk) => (sameDisk(disk, old) ? next : disk)) });
     state.replacements.end(id, result.ok ? "done" : "failed", atMs);
-    // A step that was done when power went, and that the plan after it had no more need of, was never closed.
+    // Close leftover intents. A step that finished just before a power loss stays open if the new plan no longer
+    // includes it.
     for (const { stepId } of state.journal.intents())
       if ([`raid:${array}:replace:${id}`, systemReplaceId(id)].some((prefix) => stepId.startsWith(`${prefix}:`)))
         state.journal.close(stepId, atMs);
   });
   if (result.ok) {
-    const gone = old.sizeBytes === 0 ? (old.serial ?? old.byPath ?? "a disk") : describeIdentity(old);
-    const message = `array ${array}: ${describeIdentity(next)} took the place of ${gone}`;
+    const oldDiskName = old.sizeBytes === 0 ? (old.serial ?? old.byPath ?? "a disk") : describeIdentity(old);
+    const message = `array ${array}: ${describeIdentity(next)} took the place of ${oldDiskName}`;
     return run.succeed({ kind: "disk-replaced", severity: "info", message });
   }
   const failureReason = formatError(result.error);

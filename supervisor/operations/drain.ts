@@ -1,4 +1,4 @@
-/** A drain as an operation: cordoned first, and it stays so, however it ends. */
+/** Drains a node as an operation. The node is cordoned first and stays cordoned regardless of the outcome. */
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -22,13 +22,13 @@ export function beginDrain(ports: DrainPorts, node: ClusterNode, requester: Requ
 }
 
 async function drain(host: Host, run: Run, { name, isCordoned }: ClusterNode, requester: Requester): Promise<void> {
-  // Cordoned by somebody else it stays theirs.
+  // If the node is already cordoned, leave that cordon attributed to whoever set it.
   const cordon = async () => (isCordoned ? ok(undefined) : setCordon(host, name, nameOf(requester)));
   const evict = () => drainNode({ host, report: run.report }, name);
   const cordoned = await run.step(STEPS.cordon, cordon);
   const drained = cordoned.ok ? await run.step(STEPS.evict, evict) : cordoned;
   if (drained.ok) return run.succeed({ kind: "drained", severity: "info", message: `${name} was drained` });
   const { error } = drained;
-  const stays = cordoned.ok && error.code !== "no-node" ? "; it stays cordoned" : "";
-  run.fail(formatError(error), { kind: "drain-failed", severity: "error", message: `${error.message}${stays}` });
+  const cordonNote = cordoned.ok && error.code !== "no-node" ? "; it stays cordoned" : "";
+  run.fail(formatError(error), { kind: "drain-failed", severity: "error", message: `${error.message}${cordonNote}` });
 }

@@ -36,24 +36,28 @@ function installed(path: string, type = "ext4"): Disk {
   };
 }
 
-function rescueOn(
+function setUpRescue(
   boot: BootFacts,
   disks: readonly Disk[],
-  more: { readonly mounts?: string; readonly e2fsck?: number; readonly files?: Readonly<Record<string, string>> } = {},
+  options: {
+    readonly mounts?: string;
+    readonly e2fsck?: number;
+    readonly files?: Readonly<Record<string, string>>;
+  } = {},
 ) {
   const inventory: Inventory = { disks, arrays: [], unknown: [] };
   const host = fakeHost({
     files: {
-      "/proc/self/mounts": more.mounts ?? "",
+      "/proc/self/mounts": options.mounts ?? "",
       "/proc/sys/kernel/hostname": "n1\n",
-      ...more.files,
+      ...options.files,
     },
     programs: {
       mount: () => "",
       umount: () => "",
       systemctl: () => "",
       ip: () => "[]",
-      e2fsck: () => ({ exitCode: more.e2fsck ?? 0, stdout: "Pass 1: Checking inodes\n\nPass 2\n" }),
+      e2fsck: () => ({ exitCode: options.e2fsck ?? 0, stdout: "Pass 1: Checking inodes\n\nPass 2\n" }),
     },
   });
   const state = memoryState();
@@ -89,101 +93,106 @@ const fromDisk: BootFacts = {
 const mounted = "/dev/vda8 /var ext4 rw 0 0\n/dev/vda7 /var/lib/corium ext4 rw 0 0\n";
 
 describe("on the rescue boot of the disk itself", () => {
-  test("only the partitions of this boot are seen, and re-keying works on the state that is mounted", async () => {
+  test("lists only this boot's partitions and re-keys the mounted state", async () => {
     const other = {
       ...installed("/dev/vdb"),
       partitions: installed("/dev/vdb").partitions.map((each) => ({ ...each, partUuid: "x" })),
     };
     const files = { "/var/lib/corium/corium.db": "db" };
-    const of = rescueOn(fromDisk, [installed("/dev/vda"), other], { mounts: mounted, files });
-    const sight = await of.rescue.look();
-    expect(sight.ok && sight.value.systems).toMatchObject([{ name: "n1", device: "/dev/vda7" }]);
-    expect(sight.ok && sight.value.filesystems.map(({ device, isMounted }) => [device, isMounted])).toEqual([
+    const fixture = setUpRescue(fromDisk, [installed("/dev/vda"), other], { mounts: mounted, files });
+    const inspection = await fixture.rescue.look();
+    expect(inspection.ok && inspection.value.systems).toMatchObject([{ name: "n1", device: "/dev/vda7" }]);
+    expect(inspection.ok && inspection.value.filesystems.map(({ device, isMounted }) => [device, isMounted])).toEqual([
       ["/dev/vda7", true],
       ["/dev/vda8", true],
     ]);
-    expect(await of.rescue.reKey("/dev/vda7")).toEqual({ ok: true, value: "SHA256:old" });
-    expect([of.opened, isReKeyed(of.state), of.ran("mount")]).toEqual([["/var/lib/corium/corium.db"], true, []]);
-    expect(await of.rescue.reKey("/dev/vda7")).toMatchObject({ ok: false, error: { code: "unclaimed" } });
+    expect(await fixture.rescue.reKey("/dev/vda7")).toEqual({ ok: true, value: "SHA256:old" });
+    expect([fixture.opened, isReKeyed(fixture.state), fixture.ran("mount")]).toEqual([
+      ["/var/lib/corium/corium.db"],
+      true,
+      [],
+    ]);
+    expect(await fixture.rescue.reKey("/dev/vda7")).toMatchObject({ ok: false, error: { code: "unclaimed" } });
   });
 
-  test("a mirrored system's file systems are its arrays, not their members", async () => {
+  test("lists a mirrored system's arrays as its filesystems, not their members", async () => {
     const disks = [installed("/dev/vda", "linux_raid_member"), installed("/dev/vdb", "linux_raid_member")];
     const files = { "/var/lib/corium/corium.db": "db", "/dev/md/corium-state": "", "/dev/md/corium-data": "" };
     const mounts = "/dev/md/corium-state /var/lib/corium ext4 rw 0 0\n";
-    const of = rescueOn(fromDisk, disks, { mounts, files });
-    const sight = await of.rescue.look();
-    expect(sight.ok && sight.value.filesystems.map(({ device, isMounted }) => [device, isMounted])).toEqual([
+    const fixture = setUpRescue(fromDisk, disks, { mounts, files });
+    const inspection = await fixture.rescue.look();
+    expect(inspection.ok && inspection.value.filesystems.map(({ device, isMounted }) => [device, isMounted])).toEqual([
       ["/dev/md/corium-state", true],
       ["/dev/md/corium-data", false],
     ]);
-    expect(sight.ok && sight.value.systems).toHaveLength(1);
-    expect((await of.rescue.reKey("/dev/md/corium-state")).ok).toBe(true);
-    expect((await of.rescue.repair("/dev/md/corium-data")).ok).toBe(true);
-    expect(of.ran("e2fsck")).toEqual(["exec e2fsck -f -y /dev/md/corium-data"]);
+    expect(inspection.ok && inspection.value.systems).toHaveLength(1);
+    expect((await fixture.rescue.reKey("/dev/md/corium-state")).ok).toBe(true);
+    expect((await fixture.rescue.repair("/dev/md/corium-data")).ok).toBe(true);
+    expect(fixture.ran("e2fsck")).toEqual(["exec e2fsck -f -y /dev/md/corium-data"]);
   });
 
-  test("a volume is opened with its key, and said in the events; from the medium no volume is anybody's", async () => {
+  test("unlocks a volume with its key and records an event, but not when booted from live media", async () => {
     const files = { "/var/lib/corium/corium.db": "db" };
-    const of = rescueOn(fromDisk, [installed("/dev/vda")], { mounts: mounted, files });
-    expect(await of.rescue.lockedVolumes()).toEqual(ok(["vault"]));
-    const wrong = await of.rescue.unlock("vault", new Secret("key", "left"));
+    const fixture = setUpRescue(fromDisk, [installed("/dev/vda")], { mounts: mounted, files });
+    expect(await fixture.rescue.lockedVolumes()).toEqual(ok(["vault"]));
+    const wrong = await fixture.rescue.unlock("vault", new Secret("key", "left"));
     expect(wrong).toMatchObject({ ok: false, error: { code: "wrong-key" } });
-    expect(of.state.events.last()).toEqual([]);
-    const opened = await of.rescue.unlock("vault", new Secret("key", "right"));
+    expect(fixture.state.events.last()).toEqual([]);
+    const opened = await fixture.rescue.unlock("vault", new Secret("key", "right"));
     expect(opened).toEqual(ok(["the TPM opens it again from the next boot on"]));
-    expect(of.state.events.last().map(({ message }) => message)).toEqual([
+    expect(fixture.state.events.last().map(({ message }) => message)).toEqual([
       "volume vault was opened at the rescue menu",
     ]);
-    expect(await of.rescue.unlock("attic", new Secret("key", "right"))).toMatchObject({ ok: false });
-    // k0s and what else waits for the volume stay down.
-    expect(of.ran("systemctl")).toEqual([]);
-    const live = rescueOn({ mode: "live" }, [installed("/dev/vda")], { files });
+    expect(await fixture.rescue.unlock("attic", new Secret("key", "right"))).toMatchObject({ ok: false });
+    // k0s and other units that depend on the volume are not started.
+    expect(fixture.ran("systemctl")).toEqual([]);
+    const live = setUpRescue({ mode: "live" }, [installed("/dev/vda")], { files });
     expect(await live.rescue.lockedVolumes()).toMatchObject({ ok: false, error: { code: "live" } });
   });
 
-  test("a reset is written down for the next boot, needs no database, and is not begun without a state", async () => {
+  test("records a reset for the next boot without needing the database, and refuses if there is no state", async () => {
     const files = { "/var/lib/corium/etc/machine-id": "0\n" };
-    const of = rescueOn(fromDisk, [installed("/dev/vda")], { mounts: mounted, files });
-    expect((await of.rescue.reset("/dev/vda7", true)).ok).toBe(true);
-    expect(JSON.parse(of.host.text("/var/lib/corium/reset.json") ?? "")).toMatchObject({
+    const fixture = setUpRescue(fromDisk, [installed("/dev/vda")], { mounts: mounted, files });
+    expect((await fixture.rescue.reset("/dev/vda7", true)).ok).toBe(true);
+    expect(JSON.parse(fixture.host.text("/var/lib/corium/reset.json") ?? "")).toMatchObject({
       isWipingDisks: true,
       mayDestroyCluster: true,
       requestedBy: "somebody at the rescue menu",
     });
-    expect(of.host.node("/var/lib/corium/reset-erasing")).toBeDefined();
-    expect(of.opened).toEqual([]);
-    const bare = rescueOn(fromDisk, [installed("/dev/vda")], { mounts: mounted });
+    expect(fixture.host.node("/var/lib/corium/reset-erasing")).toBeDefined();
+    expect(fixture.opened).toEqual([]);
+    const bare = setUpRescue(fromDisk, [installed("/dev/vda")], { mounts: mounted });
     expect(await bare.rescue.reset("/dev/vda7", false)).toMatchObject({ ok: false, error: { code: "no-state" } });
     expect(bare.host.text("/var/lib/corium/reset.json")).toBeUndefined();
   });
 
-  test("a state that could not be mounted is not taken for an empty one", async () => {
-    const of = rescueOn(fromDisk, [installed("/dev/vda")]);
-    expect(await of.rescue.reKey("/dev/vda7")).toMatchObject({ ok: false, error: { code: "no-state" } });
-    expect(of.opened).toEqual([]);
+  test("does not mistake a state partition that failed to mount for an empty one", async () => {
+    const fixture = setUpRescue(fromDisk, [installed("/dev/vda")]);
+    expect(await fixture.rescue.reKey("/dev/vda7")).toMatchObject({ ok: false, error: { code: "no-state" } });
+    expect(fixture.opened).toEqual([]);
   });
 
-  test("what is mounted is not checked; what is not is repaired, and told when it can't be", async () => {
-    const whole = rescueOn(fromDisk, [installed("/dev/vda")], { mounts: mounted });
+  test("refuses to check a mounted filesystem, repairs an unmounted one and reports a failed repair", async () => {
+    const whole = setUpRescue(fromDisk, [installed("/dev/vda")], { mounts: mounted });
     expect(await whole.rescue.repair("/dev/vda8")).toMatchObject({ ok: false, error: { code: "mounted" } });
     expect(whole.ran("e2fsck")).toEqual([]);
     const half = mounted.split("\n").slice(1).join("\n");
-    const damaged = rescueOn(fromDisk, [installed("/dev/vda")], { mounts: half, e2fsck: 1 });
+    const damaged = setUpRescue(fromDisk, [installed("/dev/vda")], { mounts: half, e2fsck: 1 });
     expect(await damaged.rescue.repair("/dev/vda8")).toEqual({
       ok: true,
       value: ["Pass 1: Checking inodes", "Pass 2", "repaired"],
     });
     expect(damaged.ran("e2fsck")).toEqual(["exec e2fsck -f -y /dev/vda8"]);
-    const lost = rescueOn(fromDisk, [installed("/dev/vda")], { mounts: half, e2fsck: 8 });
+    const lost = setUpRescue(fromDisk, [installed("/dev/vda")], { mounts: half, e2fsck: 8 });
     expect(await lost.rescue.repair("/dev/vda8")).toMatchObject({ ok: false, error: { code: "check" } });
     expect(await lost.rescue.repair("/dev/sda1")).toMatchObject({ ok: false, error: { code: "gone" } });
   });
 
-  test("starting the node leaves the menu's target, restarting and switching off are systemd's", async () => {
-    const of = rescueOn(fromDisk, [installed("/dev/vda")]);
-    for (const way of ["start", "reboot", "poweroff"] as const) expect((await of.rescue.leave(way)).ok).toBe(true);
-    expect(of.ran("systemctl")).toEqual([
+  test("starts the node, reboots and powers off through systemctl", async () => {
+    const fixture = setUpRescue(fromDisk, [installed("/dev/vda")]);
+    for (const action of ["start", "reboot", "poweroff"] as const)
+      expect((await fixture.rescue.leave(action)).ok).toBe(true);
+    expect(fixture.ran("systemctl")).toEqual([
       "exec systemctl --no-block isolate multi-user.target",
       "exec systemctl --no-block reboot",
       "exec systemctl --no-block poweroff",
@@ -191,28 +200,28 @@ describe("on the rescue boot of the disk itself", () => {
   });
 });
 
-describe("from the medium", () => {
+describe("when booted from live media", () => {
   const live: BootFacts = { mode: "live" };
 
-  test("looking writes nothing; re-keying mounts the state for as long as it takes", async () => {
+  test("inspects read-only and mounts the state read-write only while re-keying", async () => {
     const files = { [`${folder}/etc/hostname`]: "n7\n", [`${folder}/corium.db`]: "db" };
     const blank = machine("blank-pair").disks.filter(({ identity }) => identity.serial === "B");
-    const of = rescueOn(live, [installed("/dev/vda"), ...blank], { files });
-    const sight = await of.rescue.look();
-    expect(sight.ok && sight.value.systems.map(({ name }) => name)).toEqual(["n7"]);
-    expect(of.ran("mount")).toEqual([`exec mount -t ext4 -o ro,noload /dev/vda7 ${folder}`]);
-    expect((await of.rescue.reKey("/dev/vda7")).ok).toBe(true);
-    expect(of.opened).toEqual([`${folder}/corium.db`]);
-    expect(of.ran("mount").at(-1)).toBe(`exec mount -t ext4 -o rw /dev/vda7 ${folder}`);
-    expect(of.ran("umount")).toHaveLength(of.ran("mount").length);
+    const fixture = setUpRescue(live, [installed("/dev/vda"), ...blank], { files });
+    const inspection = await fixture.rescue.look();
+    expect(inspection.ok && inspection.value.systems.map(({ name }) => name)).toEqual(["n7"]);
+    expect(fixture.ran("mount")).toEqual([`exec mount -t ext4 -o ro,noload /dev/vda7 ${folder}`]);
+    expect((await fixture.rescue.reKey("/dev/vda7")).ok).toBe(true);
+    expect(fixture.opened).toEqual([`${folder}/corium.db`]);
+    expect(fixture.ran("mount").at(-1)).toBe(`exec mount -t ext4 -o rw /dev/vda7 ${folder}`);
+    expect(fixture.ran("umount")).toHaveLength(fixture.ran("mount").length);
   });
 
-  test("a member of a mirror is never mounted or checked by itself", async () => {
-    const of = rescueOn(live, [installed("/dev/vda", "linux_raid_member")]);
-    const sight = await of.rescue.look();
-    expect(sight.ok && sight.value.systems[0]?.problem).toBe("it holds linux_raid_member, not ext4 alone");
-    expect((await of.rescue.reKey("/dev/vda7")).ok).toBe(false);
-    expect((await of.rescue.repair("/dev/vda8")).ok).toBe(false);
-    expect([...of.ran("mount"), ...of.ran("e2fsck")]).toEqual([]);
+  test("never mounts or checks a single member of a mirror", async () => {
+    const fixture = setUpRescue(live, [installed("/dev/vda", "linux_raid_member")]);
+    const inspection = await fixture.rescue.look();
+    expect(inspection.ok && inspection.value.systems[0]?.problem).toBe("it holds linux_raid_member, not ext4 alone");
+    expect((await fixture.rescue.reKey("/dev/vda7")).ok).toBe(false);
+    expect((await fixture.rescue.repair("/dev/vda8")).ok).toBe(false);
+    expect([...fixture.ran("mount"), ...fixture.ran("e2fsck")]).toEqual([]);
   });
 });

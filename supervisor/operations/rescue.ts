@@ -1,6 +1,6 @@
 /**
- * What the rescue menu looks at and does. On the system's own rescue boot it works on the state that is mounted; from
- * the medium on each installed disk, mounted only for as long as it takes.
+ * Implements the inspection and the actions of the rescue menu. On a rescue boot from the system's own disk it uses the
+ * mounted state. From live media it works on each installed disk, which it mounts only for the duration of an action.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
@@ -22,17 +22,17 @@ import { readOtherBoard } from "../node/board.ts";
 import { markErasing, writeResetIntent } from "../node/reset-files.ts";
 import type { Volumes } from "../node/volumes.ts";
 
-/** An installed Corium that can be re-keyed. */
+/** A Corium installation that the rescue menu can re-key or reset. */
 export interface InstalledSystem {
-  /** `/dev/vda7`. */
+  /** The state partition's device, such as `/dev/vda7`. */
   readonly device: string;
   readonly name: string;
   readonly disk: string;
-  /** Why it can't be worked on. */
+  /** The reason the rescue menu cannot work on this installation. */
   readonly problem?: string;
 }
 
-/** A partition of an installed system that holds ext4. */
+/** The ext4 state or data partition of an installed system. */
 export interface FilesystemSeen {
   readonly device: string;
   readonly what: "state" | "data";
@@ -52,18 +52,21 @@ export interface RescueSight {
 
 export interface Rescue {
   look(): Promise<Result<RescueSight, AppError>>;
-  /** The fingerprint of the CA that commands it no more. */
+  /** Removes the node's claim and returns the fingerprint of the operator CA that lost access. */
   reKey(device: string): Promise<Result<string, AppError>>;
-  /** Recorded for the system's next boot, which carries it out. */
+  /** Records a reset, which the system executes at its next boot. */
   reset(device: string, isWipingDisks: boolean): Promise<Result<readonly string[], AppError>>;
-  /** Lines of e2fsck. */
+  /** Runs e2fsck and returns the last lines of its output. */
   repair(device: string): Promise<Result<readonly string[], AppError>>;
-  /** Names of the encrypted volumes of this node that are closed. */
+  /** Returns the names of this node's encrypted volumes that are locked. */
   lockedVolumes(): Promise<Result<readonly string[], AppError>>;
-  /** Opens one, and starts nothing that waits for it; lines about what did not work after that. */
+  /**
+   * Unlocks a volume without starting the units that depend on it. Returns messages about the TPM binding and any later
+   * failure.
+   */
   unlock(name: string, key: Secret): Promise<Result<readonly string[], AppError>>;
   askForAddresses(): Promise<Result<readonly string[], AppError>>;
-  leave(way: "start" | "reboot" | "poweroff"): Promise<Result<void, AppError>>;
+  leave(action: "start" | "reboot" | "poweroff"): Promise<Result<void, AppError>>;
 }
 
 export interface RescueInput {
@@ -71,7 +74,10 @@ export interface RescueInput {
   readonly paths: Paths;
   readonly boot: BootFacts;
   readonly readInventory: () => Promise<Result<Inventory, AppError>>;
-  /** Loaded only now: SQLite needs a place to unpack to, and the menu must come up without one. */
+  /**
+   * SQLite is loaded only on demand, because it needs a writable directory to unpack to and the menu must start without
+   * one.
+   */
   readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<State, AppError>>;
   readonly reKey: (state: State, atMs: number) => Result<string, AppError>;
   readonly volumesOf: (state: State) => Pick<Volumes, "known" | "read">;
@@ -83,10 +89,10 @@ const ADDRESS_TRIES = 20;
 
 export function createRescue(input: RescueInput): Rescue {
   const { host, paths, boot } = input;
-  const folder = `${paths.runDir}/rescue`;
+  const mountDirectory = `${paths.runDir}/rescue`;
   const isLive = boot.mode === "live";
 
-  async function see(): Promise<Result<RescueSight, AppError>> {
+  async function inspect(): Promise<Result<RescueSight, AppError>> {
     const inventory = await input.readInventory();
     if (!inventory.ok) return inventory;
     const [mounts, hostname, addresses] = await Promise.all([
@@ -94,41 +100,45 @@ export function createRescue(input: RescueInput): Rescue {
       host.files.readText("/proc/sys/kernel/hostname"),
       readAddresses(),
     ]);
-    const found = filesystemsOf(inventory.value, boot, mounts.ok ? mounts.value : "");
-    const filesystems = isLive ? found : await inArrays(found, mounts.ok ? mounts.value : "");
+    const found = listFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
+    const filesystems = isLive ? found : await replaceWithArrays(found, mounts.ok ? mounts.value : "");
     const name = hostname.ok ? hostname.value.trim() : "";
     const systems: InstalledSystem[] = [];
     for (const { device, disk, problem } of filesystems.filter(({ what }) => what === "state")) {
-      const read = problem !== undefined ? err(appError("state", problem)) : isLive ? await nameOn(device) : ok(name);
-      const difficulty = problem ?? (read.ok ? undefined : read.error.message);
+      const read =
+        problem !== undefined ? err(appError("state", problem)) : isLive ? await readHostnameFrom(device) : ok(name);
+      const problemText = problem ?? (read.ok ? undefined : read.error.message);
       systems.push({
         device,
         disk,
         name: read.ok ? read.value : "unknown",
-        ...(difficulty === undefined ? {} : { problem: difficulty }),
+        ...(problemText === undefined ? {} : { problem: problemText }),
       });
     }
     return ok({ isLive, hostname: name, systems, filesystems, addresses, problems: boot.problems ?? [] });
   }
 
-  /** A mirrored system's own file systems are on arrays, which the initramfs has started. */
-  async function inArrays(own: readonly FilesystemSeen[], mounts: string): Promise<readonly FilesystemSeen[]> {
-    const seenHere: FilesystemSeen[] = [];
+  /**
+   * Replaces mirror members with their arrays. A mirrored system's filesystems are on arrays that the initramfs has
+   * started.
+   */
+  async function replaceWithArrays(own: readonly FilesystemSeen[], mounts: string): Promise<readonly FilesystemSeen[]> {
+    const resolved: FilesystemSeen[] = [];
     for (const each of own) {
       const array = await host.files.realpath(`/dev/md/corium-${each.what}`);
       const { what, disk } = each;
-      if (!array.ok) seenHere.push(each);
-      else if (seenHere.every((other) => other.what !== what)) {
-        seenHere.push({ device: array.value, what, disk, isMounted: isMountedIn(mounts, array.value) });
+      if (!array.ok) resolved.push(each);
+      else if (resolved.every((other) => other.what !== what)) {
+        resolved.push({ device: array.value, what, disk, isMounted: isMountedIn(mounts, array.value) });
       }
     }
-    return seenHere;
+    return resolved;
   }
 
-  /** `noload`: the journal is not replayed, so that looking writes nothing. */
-  const nameOn = (device: string): Promise<Result<string, AppError>> =>
+  /** Mounts with `noload`, which skips journal replay, so that inspecting writes nothing. */
+  const readHostnameFrom = (device: string): Promise<Result<string, AppError>> =>
     whileMounted(device, "ro,noload", async () => {
-      const text = await host.files.readText(`${folder}/etc/hostname`, { maxBytes: 256 });
+      const text = await host.files.readText(`${mountDirectory}/etc/hostname`, { maxBytes: 256 });
       return ok(text.ok && text.value.trim() !== "" ? text.value.trim() : "corium");
     });
 
@@ -137,24 +147,25 @@ export function createRescue(input: RescueInput): Rescue {
     options: string,
     work: () => Promise<Result<T, AppError>>,
   ): Promise<Result<T, AppError>> {
-    const made = await host.files.mkdir(folder, { mode: 0o700 });
-    if (!made.ok) return made;
-    const mounted = await host.exec({ argv: ["mount", "-t", "ext4", "-o", options, device, folder] });
+    const created = await host.files.mkdir(mountDirectory, { mode: 0o700 });
+    if (!created.ok) return created;
+    const mounted = await host.exec({ argv: ["mount", "-t", "ext4", "-o", options, device, mountDirectory] });
     if (mounted.exitCode !== 0) return fail("mount", `${device} can't be mounted: ${lastLine(mounted)}`);
     const done = await work();
-    const left = await host.exec({ argv: ["umount", folder] });
-    if (done.ok && left.exitCode !== 0) return fail("mount", `${device} can't be unmounted: ${lastLine(left)}`);
+    const unmounted = await host.exec({ argv: ["umount", mountDirectory] });
+    if (done.ok && unmounted.exitCode !== 0)
+      return fail("mount", `${device} can't be unmounted: ${lastLine(unmounted)}`);
     return done;
   }
 
   async function withState<T>(
-    of: Pick<Paths, "database" | "marker">,
+    statePaths: Pick<Paths, "database" | "marker">,
     work: (state: State) => Result<T, AppError> | Promise<Result<T, AppError>>,
   ): Promise<Result<T, AppError>> {
-    const there = await host.files.stat(of.database);
-    // An empty one would be made, and its node would be nobody's.
-    if (!there.ok || there.value === null) return fail("no-state", "there is no database of a node");
-    const state = await input.openState(of);
+    const stat = await host.files.stat(statePaths.database);
+    // Opening a missing database would create an empty one, in which the node would look unclaimed.
+    if (!stat.ok || stat.value === null) return fail("no-state", "there is no database of a node");
+    const state = await input.openState(statePaths);
     if (!state.ok) return state;
     try {
       return await work(state.value);
@@ -163,10 +174,10 @@ export function createRescue(input: RescueInput): Rescue {
     }
   }
 
-  const reKeyIn = (of: Pick<Paths, "database" | "marker">): Promise<Result<string, AppError>> =>
-    withState(of, (state) => input.reKey(state, host.clock.nowMs()));
+  const reKeyIn = (statePaths: Pick<Paths, "database" | "marker">): Promise<Result<string, AppError>> =>
+    withState(statePaths, (state) => input.reKey(state, host.clock.nowMs()));
 
-  /** Which volumes are whose stands in the state of the node that is started. */
+  /** Volumes are known only from the state of the booted node, so this fails on live media. */
   const withVolumes = <T>(work: (state: State) => Promise<Result<T, AppError>>): Promise<Result<T, AppError>> =>
     isLive
       ? Promise.resolve(
@@ -187,25 +198,28 @@ export function createRescue(input: RescueInput): Rescue {
       });
   }
 
-  /** On the state partition of an installed system, wherever that is mounted now. */
-  async function onState<T>(
+  /** Runs `work` on an installed system's state partition, mounting it first if necessary. */
+  async function withStatePartition<T>(
     device: string,
-    work: (of: Paths) => Promise<Result<T, AppError>>,
+    work: (statePaths: Paths) => Promise<Result<T, AppError>>,
   ): Promise<Result<T, AppError>> {
-    const sight = await see();
-    if (!sight.ok) return sight;
-    const system = sight.value.systems.find((each) => each.device === device);
+    const inspection = await inspect();
+    if (!inspection.ok) return inspection;
+    const system = inspection.value.systems.find((each) => each.device === device);
     if (system === undefined) return fail("gone", `${device} is not there any more`);
     if (system.problem !== undefined) return fail("state", system.problem);
-    return isLive ? whileMounted(device, "rw", () => work(nodePaths(folder))) : work(paths);
+    return isLive ? whileMounted(device, "rw", () => work(nodePaths(mountDirectory))) : work(paths);
   }
 
-  /** Needs no database: this is also the way out of one that is lost. k0s does not run here, so that etcd can't be left. */
-  async function askForReset(of: Paths, isWipingDisks: boolean): Promise<Result<readonly string[], AppError>> {
-    const there = await host.files.stat(of.keptEtc);
-    // A state that could not be mounted shows as an empty folder.
-    if (!there.ok || there.value === null) return fail("no-state", "there is no state of a node");
-    const written = await writeResetIntent(host, of, {
+  /**
+   * Requests a reset without using the database, so it also works if the database is lost. k0s is not running here, so
+   * the node cannot leave etcd.
+   */
+  async function requestReset(statePaths: Paths, isWipingDisks: boolean): Promise<Result<readonly string[], AppError>> {
+    const stat = await host.files.stat(statePaths.keptEtc);
+    // A state partition that failed to mount looks like an empty directory.
+    if (!stat.ok || stat.value === null) return fail("no-state", "there is no state of a node");
+    const written = await writeResetIntent(host, statePaths, {
       version: 1,
       isWipingDisks,
       mayDestroyCluster: true,
@@ -213,7 +227,7 @@ export function createRescue(input: RescueInput): Rescue {
       requestedBy: "somebody at the rescue menu",
       restarts: 0,
     });
-    const marked = written.ok ? await markErasing(host, of) : written;
+    const marked = written.ok ? await markErasing(host, statePaths) : written;
     if (!marked.ok) return marked;
     if ((await readOtherBoard(host, paths)) !== undefined)
       return ok([
@@ -223,25 +237,27 @@ export function createRescue(input: RescueInput): Rescue {
   }
 
   return {
-    look: see,
-    reKey: (device) => onState(device, reKeyIn),
-    reset: (device, isWipingDisks) => onState(device, (of) => askForReset(of, isWipingDisks)),
+    look: inspect,
+    reKey: (device) => withStatePartition(device, reKeyIn),
+    reset: (device, isWipingDisks) =>
+      withStatePartition(device, (statePaths) => requestReset(statePaths, isWipingDisks)),
     async repair(device) {
-      const sight = await see();
-      if (!sight.ok) return sight;
-      const found = sight.value.filesystems.find((each) => each.device === device);
+      const inspection = await inspect();
+      if (!inspection.ok) return inspection;
+      const found = inspection.value.filesystems.find((each) => each.device === device);
       if (found === undefined) return fail("gone", `${device} is not there any more`);
       if (found.isMounted) return fail("mounted", `${device} is mounted; it was checked before that`);
       if (found.problem !== undefined) return fail("check", found.problem);
-      const ran = await host.exec({ argv: ["e2fsck", "-f", "-y", device], timeoutMs: CHECK_TIMEOUT_MS });
-      const said = ran.stdout
+      const result = await host.exec({ argv: ["e2fsck", "-f", "-y", device], timeoutMs: CHECK_TIMEOUT_MS });
+      const outputTail = result.stdout
         .split("\n")
         .map((line) => line.trim())
         .filter((line) => line !== "")
         .slice(-8);
-      // 1, 2: errors were there and are corrected (e2fsck(8)).
-      if (ran.exitCode !== null && ran.exitCode < 4) return ok([...said, ran.exitCode === 0 ? "clean" : "repaired"]);
-      return fail("check", `e2fsck could not repair ${device}: ${lastLine(ran)}`, { details: said });
+      // Exit codes 1 and 2 mean that errors were found and corrected (e2fsck(8)).
+      if (result.exitCode !== null && result.exitCode < 4)
+        return ok([...outputTail, result.exitCode === 0 ? "clean" : "repaired"]);
+      return fail("check", `e2fsck could not repair ${device}: ${lastLine(result)}`, { details: outputTail });
     },
     lockedVolumes: () =>
       withVolumes(async (state) => {
@@ -276,10 +292,10 @@ export function createRescue(input: RescueInput): Rescue {
       }
       return ok(await readAddresses());
     },
-    async leave(way) {
-      const verb = way === "start" ? ["isolate", "multi-user.target"] : [way];
-      const ran = await host.exec({ argv: ["systemctl", "--no-block", ...verb], timeoutMs: 30_000 });
-      return ran.exitCode === 0 ? ok(undefined) : fail("systemd", `systemctl ${way} failed: ${lastLine(ran)}`);
+    async leave(action) {
+      const verb = action === "start" ? ["isolate", "multi-user.target"] : [action];
+      const result = await host.exec({ argv: ["systemctl", "--no-block", ...verb], timeoutMs: 30_000 });
+      return result.exitCode === 0 ? ok(undefined) : fail("systemd", `systemctl ${action} failed: ${lastLine(result)}`);
     },
   };
 }
@@ -287,8 +303,11 @@ export function createRescue(input: RescueInput): Rescue {
 const lastLine = ({ stdout, stderr, exitCode }: ExecResult): string =>
   (stderr.trim() === "" ? stdout : stderr).trim().split("\n").at(-1) || `exit status ${exitCode}`;
 
-/** From disk only the partitions that this boot came from; from the medium those of each installed disk. */
-function filesystemsOf(inventory: Inventory, boot: BootFacts, mounts: string): readonly FilesystemSeen[] {
+/**
+ * When booted from disk, lists only the partitions of the booted system. From live media, lists those of every
+ * installed disk.
+ */
+function listFilesystems(inventory: Inventory, boot: BootFacts, mounts: string): readonly FilesystemSeen[] {
   const own = boot.partUuids;
   const isOwn = ({ partUuid }: Partition): boolean =>
     own !== undefined && partUuid !== undefined && [own.state, own.data].includes(partUuid.toLowerCase());
@@ -299,14 +318,18 @@ function filesystemsOf(inventory: Inventory, boot: BootFacts, mounts: string): r
         const role = PARTITIONS.find(({ number }) => number === partition.number)?.role;
         if (role !== "state" && role !== "data") return [];
         if (boot.mode !== "live" && !isOwn(partition)) return [];
-        const isHalf = boot.mode !== "live" && boot.isMirrored === true;
-        return [isHalf ? half(disk, partition, role) : seen(disk, partition, role, mounts)];
+        const isMirrorMember = boot.mode !== "live" && boot.isMirrored === true;
+        return [
+          isMirrorMember
+            ? describeMirrorMember(disk, partition, role)
+            : describeFilesystem(disk, partition, role, mounts),
+        ];
       }),
     );
 }
 
-/** One member of a mounted array, which was checked before it was mounted. */
-const half = (disk: Disk, { path }: Partition, what: "state" | "data"): FilesystemSeen => ({
+/** Describes one member of a mounted array. The array was checked before it was mounted. */
+const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "data"): FilesystemSeen => ({
   device: path,
   what,
   disk: describeDisk(disk),
@@ -316,10 +339,10 @@ const half = (disk: Disk, { path }: Partition, what: "state" | "data"): Filesyst
 const isMountedIn = (mounts: string, device: string): boolean =>
   mounts.split("\n").some((line) => line.startsWith(`${device} `));
 
-function seen(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): FilesystemSeen {
+function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): FilesystemSeen {
   const types = disk.signatures.filter(({ device }) => device === path).map(({ type }) => type);
   const isMounted = isMountedIn(mounts, path);
-  // Written to on its own, a member of a mirror would part from the other one.
+  // Writing to a single member of a mirror would make it diverge from the other member.
   const problem = types.some((type) => type !== "ext4")
     ? `it holds ${types.join(", ")}, not ext4 alone`
     : types.length === 0 && !isMounted

@@ -1,4 +1,4 @@
-/** Reads what a reset is planned from: the records, the machine, the cluster. Changes nothing. */
+/** Reads the node's records, its disks and its cluster membership to plan a reset. This file changes nothing. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Inventory } from "../../lib/core/disk.ts";
@@ -16,9 +16,9 @@ import { readMachine } from "../node/machine.ts";
 
 export interface ResetReading {
   readonly host: Host;
-  /** Absent: the records can't be read. */
+  /** Absent if the state database cannot be read. */
   readonly state?: State;
-  /** Nothing is asked of the cluster then. */
+  /** If true, the node is a clone and the cluster is not queried. */
   readonly isClone?: boolean;
   readonly readInventory: () => Promise<Result<Inventory, AppError>>;
 }
@@ -37,7 +37,7 @@ export async function readNodeStanding({
   const document = state === undefined ? undefined : documentReader(state)()?.document;
   const peerAddress = state?.baseline.get()?.addresses.peerAddress;
   const hostname = state?.baseline.get()?.hostname ?? (await readMachine(host)).hostname;
-  // Without it the own member would not be found, and taken for one that has left.
+  // Without the hostname the node's own etcd member would not be found, and it would seem to have left already.
   if (hostname === "") return fail("hostname", "the host name can't be read");
   return readStanding(host, {
     hostname,
@@ -49,14 +49,14 @@ export async function readNodeStanding({
 }
 
 export async function readReset(
-  reading: ResetReading,
+  ports: ResetReading,
   standing: ClusterPlace,
   isWipingDisks: boolean,
 ): Promise<Result<ReadReset, AppError>> {
-  const { host, state } = reading;
+  const { host, state } = ports;
   const [machine, inventory, mounts] = [
     await readMachine(host),
-    await reading.readInventory(),
+    await ports.readInventory(),
     await readMountUnits(host),
   ];
   if (!inventory.ok) return inventory;

@@ -1,4 +1,4 @@
-/** A reset as the API has it: what it would do, and its beginning. The work is another process's (supervisor/operations/reset.ts). */
+/** Plans and starts a reset for the API. A separate process executes it (supervisor/operations/reset.ts). */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
@@ -18,14 +18,20 @@ import { readNodeStanding, readReset } from "./reset-plan.ts";
 export interface ResetRequest {
   readonly isWipingDisks: boolean;
   readonly mayDestroyCluster: boolean;
-  /** Needed on another board and refused elsewhere: clone and original have one name and one fingerprint. */
+  /**
+   * Required if the disk was booted in a different machine, and refused otherwise, because a clone and its original
+   * have the same name and fingerprint.
+   */
   readonly isClone?: true;
 }
 
 export interface ResetService {
-  /** Refused as the reset would be: `last-controller`, `quorum`, `unreadable`, `other-board`, `same-board`. */
+  /**
+   * Plans the reset. Fails with the same codes as the reset would: `last-controller`, `quorum`, `unreadable`,
+   * `other-board` or `same-board`.
+   */
   plan(request: ResetRequest): Promise<Result<ReadReset, AppError>>;
-  /** Durable when it returns; `busy` names the operation in the way. */
+  /** Starts the reset. The request is on disk when this returns. A `busy` error names the operation that blocks it. */
   begin(
     request: ResetRequest,
     planned: ReadReset,
@@ -44,19 +50,19 @@ export function createResetService(input: ResetServiceInput): ResetService {
   return {
     async plan(request) {
       const isClone = request.isClone === true;
-      const board = await readOtherBoard(host, paths);
-      if (board !== undefined && !isClone) return err(heldError(board));
-      if (board === undefined && isClone) return err(NOT_HELD);
+      const machineChange = await readOtherBoard(host, paths);
+      if (machineChange !== undefined && !isClone) return err(heldError(machineChange));
+      if (machineChange === undefined && isClone) return err(NOT_HELD);
       const erasing = await isErasing(host, paths);
       if (!erasing.ok) return erasing;
-      // Half erased it is nobody's controller any more; all that is left is to go on.
-      const standing =
+      // A half-erased node is no longer a member of any cluster, so the only option is to continue.
+      const membership =
         erasing.value && !isClone ? ok({ kind: "none" } as const) : await readNodeStanding({ ...input, isClone });
-      if (!standing.ok) return standing;
-      const may = mayLeave(standing.value, request.mayDestroyCluster);
-      if (!may.ok) return may;
-      const read = await readReset(input, standing.value, request.isWipingDisks);
-      return read.ok && !read.value.plan.mayWipe.ok ? read.value.plan.mayWipe : read;
+      if (!membership.ok) return membership;
+      const leaveCheck = mayLeave(membership.value, request.mayDestroyCluster);
+      if (!leaveCheck.ok) return leaveCheck;
+      const planned = await readReset(input, membership.value, request.isWipingDisks);
+      return planned.ok && !planned.value.plan.mayWipe.ok ? planned.value.plan.mayWipe : planned;
     },
     async begin(request, { plan }, requester) {
       const atMs = host.clock.nowMs();
@@ -67,7 +73,7 @@ export function createResetService(input: ResetServiceInput): ResetService {
       const run = beginRun(input, "reset", requester, [...plan.leave, ...plan.erase]);
       if (!run.ok) return err({ code: "busy", message: inTheWay(run.error), operation: run.error.id });
       const { id } = run.value;
-      const give = (error: AppError): Result<never, AppError> => {
+      const failToStart = (error: AppError): Result<never, AppError> => {
         run.value.fail(error.message);
         return fail("not-begun", `the reset could not be begun: ${error.message}`);
       };
@@ -80,16 +86,17 @@ export function createResetService(input: ResetServiceInput): ResetService {
         operation: id,
         restarts: 0,
       });
-      if (!written.ok) return give(written.error);
+      if (!written.ok) return failToStart(written.error);
       const message = `${nameOf(requester)} resets this node${request.isWipingDisks ? ", with its data disks" : ""}`;
       state.events.add({ atMs, kind: "reset-begun", severity: "warning", message });
-      // One that failed is still there for systemd.
+      // Clear the failed state that an earlier reset may have left on the unit.
       await host.systemd.resetFailed(RESET_UNIT);
       const started = await host.systemd.start(RESET_UNIT, { noBlock: true });
       if (started.ok) return ok({ operation: id });
-      // Nothing has begun yet, unless an earlier one had: that one goes on at the next boot.
+      // Nothing has been erased yet, so withdraw the request. If an earlier reset had started erasing, it resumes at
+      // the next boot.
       if (wasErasing.ok && !wasErasing.value) await removeResetFiles(host, paths);
-      return give(started.error);
+      return failToStart(started.error);
     },
   };
 }

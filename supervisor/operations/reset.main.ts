@@ -1,4 +1,7 @@
-/** `corium reset`: carries out the reset that was asked for, or goes on with it; with none asked for it does nothing. */
+/**
+ * Entry point of `corium reset`, which executes or resumes a requested reset. It does nothing if no reset was
+ * requested.
+ */
 import { readInventory } from "../../disks/read-inventory.ts";
 import { realHost } from "../../lib/host/real.ts";
 import type { Command } from "../../lib/core/command.ts";
@@ -15,8 +18,8 @@ export const resetCommand: Command = async (argv, io) => {
     return 2;
   }
   const paths = nodePaths();
-  const plain = realHost();
-  const boot = (await readBootFacts(plain, paths)) ?? { mode: "disk" as const };
+  const baseHost = realHost();
+  const boot = (await readBootFacts(baseHost, paths)) ?? { mode: "disk" as const };
   if (boot.mode === "live") {
     io.err("corium: a live system keeps nothing that could be reset\n");
     return 1;

@@ -1,4 +1,4 @@
-/** A reset on a machine in memory; test/crash/reset.test.ts cuts one at every call. */
+/** Tests a reset on an in-memory machine. test/crash/reset.test.ts interrupts a reset at every call. */
 import { describe, expect, test } from "bun:test";
 import { appError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -26,20 +26,20 @@ const nodeList = (isCordoned: boolean): string =>
 interface Node {
   readonly role?: "single" | "controller" | "controller+worker";
   readonly mounts?: readonly string[];
-  /** By somebody, before. */
+  /** The node was already cordoned by someone else before the reset. */
   readonly isCordoned?: true;
   readonly k0s?: (argv: string) => ReturnType<FakeProgram> | undefined;
   readonly umount?: FakeProgram;
-  /** What can't be read of its data disks. */
+  /** Read errors that the inventory reports for the data disks. */
   readonly unknown?: readonly string[];
 }
 
-async function resetting(node: Node = {}, more: Partial<ResetIntent> = {}) {
+async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent> = {}) {
   const { role = "single" } = node;
   const mounted = new Set(node.mounts ?? []);
   let isCordoned = node.isCordoned === true;
   const publish = (fake: FakeHost): void =>
-    fake.put("/proc/self/mounts", [...mounted].map((point) => `/dev/x ${point} ext4 rw 0 0\n`).join(""));
+    fake.put("/proc/self/mounts", [...mounted].map((mountPoint) => `/dev/x ${mountPoint} ext4 rw 0 0\n`).join(""));
   const host = fakeHost({
     files: { "/proc/sys/kernel/hostname": "node1\n" },
     programs: {
@@ -78,17 +78,17 @@ async function resetting(node: Node = {}, more: Partial<ResetIntent> = {}) {
   const { state } = records;
   const text = `role: ${role}\nnode: { name: node1 }\ncluster: { name: shop }\n`;
   recordBaseline(state, text, { hostname: "node1" });
-  const begun = state.operations.begin({ kind: "reset", requester: { kind: "local" }, version: "1", atMs: 1 });
-  if (!begun.ok) throw new Error("busy");
+  const started = state.operations.begin({ kind: "reset", requester: { kind: "local" }, version: "1", atMs: 1 });
+  if (!started.ok) throw new Error("busy");
   const intent: ResetIntent = {
     version: 1,
     isWipingDisks: false,
     mayDestroyCluster: role === "single",
     requestedAtMs: 1,
     requestedBy: "operator alice",
-    operation: begun.value.id,
+    operation: started.value.id,
     restarts: 0,
-    ...more,
+    ...intentOverrides,
   };
   await writeResetIntent(host, paths, intent);
   const said: string[] = [];
@@ -103,14 +103,14 @@ async function resetting(node: Node = {}, more: Partial<ResetIntent> = {}) {
     });
   const programs = (): readonly string[] =>
     host.calls.filter((call) => call.startsWith("exec ")).map((call) => call.slice("exec ".length));
-  return { host, state, run, said, programs, operation: begun.value.id, isCordoned: () => isCordoned };
+  return { host, state, run, said, programs, operation: started.value.id, isCordoned: () => isCordoned };
 }
 
 const isRebooted = (programs: readonly string[]): boolean => programs.at(-1) === "systemctl --no-block reboot";
 
 describe("a reset", () => {
-  test("of a node alone: k0s stops, is taken off, the node is forgotten, and restarts held", async () => {
-    const { run, programs, state, host, said } = await resetting();
+  test("of a single node stops and removes k0s, erases the node's records and reboots on hold", async () => {
+    const { run, programs, state, host, said } = await setUpReset();
     expect(await run()).toBe(0);
     expect(programs()).toContain("/usr/bin/k0s reset");
     expect(programs().some((argv) => argv.includes("etcd leave"))).toBe(false);
@@ -127,18 +127,18 @@ describe("a reset", () => {
   test.each([
     [false, ["40-corium-eno1.network"]],
     [true, []],
-  ])("left a machine without a network where there is no DHCP; as a clone (%p) it keeps %j", async (isClone, names) => {
-    const { run, host } = await resetting({}, isClone ? { isClone } : {});
-    const folder = `${paths.keptEtc}/systemd/network`;
+  ])("keeps the link configuration unless the node is a clone (clone: %p, kept: %j)", async (isClone, names) => {
+    const { run, host } = await setUpReset({}, isClone ? { isClone } : {});
+    const directory = `${paths.keptEtc}/systemd/network`;
     for (const name of ["40-corium-eno1.network", "50-corium-wg0.netdev", "corium-keys/wg0.key"])
-      host.put(`${folder}/${name}`, "");
+      host.put(`${directory}/${name}`, "");
     host.put(`${paths.keptEtc}/systemd/resolved.conf.d/90-corium.conf`, "");
-    expect([await run(), host.paths(paths.keptEtc)]).toEqual([0, names.map((name) => `${folder}/${name}`)]);
+    expect([await run(), host.paths(paths.keptEtc)]).toEqual([0, names.map((name) => `${directory}/${name}`)]);
   });
 
-  test("of a controller that stood down needs no k0s that runs, and leaves nothing of the hold", async () => {
+  test("of a fenced controller works without a running k0s and removes the fence files", async () => {
     const k0s = (argv: string) => (argv === "reset" ? "" : { exitCode: 1 });
-    const { run, host, state } = await resetting({ role: "controller", k0s }, { mayDestroyCluster: true });
+    const { run, host, state } = await setUpReset({ role: "controller", k0s }, { mayDestroyCluster: true });
     await host.systemd.stop("k0scontroller.service");
     for (const path of [stoodDownPath(paths), peersPath(paths)]) host.put(path, "");
     recordOverruling(state.meta, 5);
@@ -149,15 +149,15 @@ describe("a reset", () => {
     ]);
   });
 
-  test("stops the care of disks, whose trim would keep a filesystem busy", async () => {
-    const { run, host } = await resetting();
+  test("stops the disk health service, whose trim would keep a filesystem busy", async () => {
+    const { run, host } = await setUpReset();
     expect(await run()).toBe(0);
     expect(host.calls).toContain("systemd.stop corium-disk-care.service");
     expect(host.calls).toContain("systemd.stop corium-upgrade.service");
   });
 
-  test("of one of three controllers: drained, its Node deleted, out of etcd, and only then stopped", async () => {
-    const { run, programs, host } = await resetting({ role: "controller+worker", k0s: leavingCluster() });
+  test("of one of three controllers drains it, deletes its Node and leaves etcd before stopping k0s", async () => {
+    const { run, programs, host } = await setUpReset({ role: "controller+worker", k0s: leavingCluster() });
     expect(await run()).toBe(0);
     const order = ["kubectl drain node1", "kubectl delete node node1", "etcd leave", "k0s reset"];
     const at = order.map((part) => programs().findIndex((argv) => argv.includes(part)));
@@ -167,9 +167,9 @@ describe("a reset", () => {
     expect(host.calls.findIndex((call) => call.includes("etcd leave"))).toBeLessThan(stopped);
   });
 
-  test("a data disk that can't be read whole is not wiped on trust: nothing is left or erased", async () => {
+  test("refuses to wipe a data disk that cannot be fully read, without leaving the cluster or erasing anything", async () => {
     const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
-    const { run, state, programs, said } = await resetting({ unknown }, { isWipingDisks: true });
+    const { run, state, programs, said } = await setUpReset({ unknown }, { isWipingDisks: true });
     const disks = machine("blank-pair").disks.flatMap(({ path, identity }) => (path === "/dev/vdb" ? [identity] : []));
     state.owned.put({ kind: "disk", name: "data", uuid: "u", disks });
     expect(await run()).toBe(1);
@@ -178,9 +178,9 @@ describe("a reset", () => {
     expect(state.baseline.get()).toBeDefined();
   });
 
-  test("a drain that comes to nothing is said and holds up nothing", async () => {
+  test("reports a failed drain and continues", async () => {
     const leaving = leavingCluster();
-    const { run, said } = await resetting({
+    const { run, said } = await setUpReset({
       role: "controller+worker",
       k0s: (argv) =>
         argv.startsWith("kubectl drain")
@@ -191,15 +191,15 @@ describe("a reset", () => {
     expect(said.join("\n")).toMatch(/node1 .*db-0.*; what still runs on it ends with it/);
   });
 
-  test("leaving that fails leaves the node what it is: uncordoned, its operation failed, nothing erased", async () => {
+  test("that fails to leave etcd uncordons the node, fails the operation and erases nothing", async () => {
     const k0s = (argv: string) => (argv === "etcd leave" ? { exitCode: 1, stderr: "Error: no leader\n" } : undefined);
-    const failing = await resetting({ role: "controller+worker", k0s });
+    const failing = await setUpReset({ role: "controller+worker", k0s });
     const { run, state, host, operation } = failing;
     expect(await run()).toBe(1);
     expect(state.operations.get(operation)).toMatchObject({ phase: "failed" });
     expect(state.operations.get(operation)?.failureReason).toContain("no leader");
     expect(failing.isCordoned()).toBe(false);
-    const before = await resetting({ role: "controller+worker", k0s, isCordoned: true });
+    const before = await setUpReset({ role: "controller+worker", k0s, isCordoned: true });
     expect([await before.run(), before.isCordoned()]).toEqual([1, true]);
     expect([host.unitTable.get("k0scontroller.service")?.activeState, host.text(UNIT)]).toEqual([
       "active",
@@ -209,40 +209,40 @@ describe("a reset", () => {
     expect(state.baseline.get()).toBeDefined();
   });
 
-  test("etcd that does not answer after a restart in the middle is waited for, and believed gone if it was told", async () => {
+  test("that resumes with an unresponsive etcd assumes it has left only if it had already asked to leave", async () => {
     const silent = (argv: string) =>
       argv.startsWith("etcd") ? { exitCode: 1, stderr: "Error: context deadline exceeded\n" } : undefined;
-    const told = await resetting({ role: "controller", k0s: silent }, { isLeaving: true });
-    expect(await told.run()).toBe(0);
-    expect(told.said.join("\n")).toContain("its answer was not heard");
-    const untold = await resetting({ role: "controller", k0s: silent });
-    expect(await untold.run()).toBe(1);
-    expect(untold.state.baseline.get()).toBeDefined();
-    expect(await isResetting(untold.host, paths)).toBe(false);
+    const afterLeaveRequest = await setUpReset({ role: "controller", k0s: silent }, { isLeaving: true });
+    expect(await afterLeaveRequest.run()).toBe(0);
+    expect(afterLeaveRequest.said.join("\n")).toContain("its answer was not heard");
+    const withoutLeaveRequest = await setUpReset({ role: "controller", k0s: silent });
+    expect(await withoutLeaveRequest.run()).toBe(1);
+    expect(withoutLeaveRequest.state.baseline.get()).toBeDefined();
+    expect(await isResetting(withoutLeaveRequest.host, paths)).toBe(false);
   });
 });
 
-describe("a reset on another board", () => {
+describe("a reset of a disk booted in a different machine", () => {
   const ID = `${paths.keptEtc}/machine-id`;
   const OVERLAY = `${paths.keptEtc}/systemd/network/50-corium-wg0.netdev`;
-  async function clone(more: Partial<ResetIntent> = {}, node: Node = {}) {
-    const made = await resetting({ role: "controller+worker", k0s: leavingCluster(), ...node }, more);
+  async function clone(intentOverrides: Partial<ResetIntent> = {}, node: Node = {}) {
+    const fixture = await setUpReset({ role: "controller+worker", k0s: leavingCluster(), ...node }, intentOverrides);
     for (const path of [ID, OVERLAY, paths.board, paths.otherBoard, "/var/lib/k0s/pki/ca.key"])
-      made.host.put(path, "x");
-    made.host.sync();
-    const left = () => [ID, OVERLAY, paths.board, "/var/lib/k0s/pki/ca.key"].filter((path) => made.host.node(path));
-    return { ...made, left, k0s: () => made.programs().filter((argv) => argv.startsWith("/usr/bin/k0s")) };
+      fixture.host.put(path, "x");
+    fixture.host.sync();
+    const left = () => [ID, OVERLAY, paths.board, "/var/lib/k0s/pki/ca.key"].filter((path) => fixture.host.node(path));
+    return { ...fixture, left, k0s: () => fixture.programs().filter((argv) => argv.startsWith("/usr/bin/k0s")) };
   }
 
   test.each<Partial<ResetIntent>>([{}, { isClone: true }, { isCordoning: true, isLeaving: true }])(
-    "drained and removed the original, and kept its machine-id: %j",
-    async (more) => {
-      const { run, left, k0s } = await clone(more);
+    "does not touch the original's cluster membership and removes its identity: %j",
+    async (intentOverrides) => {
+      const { run, left, k0s } = await clone(intentOverrides);
       expect([await run(), k0s(), left()]).toEqual([0, [], []]);
     },
   );
 
-  test("that was refused uncordoned the original", async () => {
+  test("does not uncordon the original when it is refused", async () => {
     const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
     const { run, state, k0s } = await clone({ isWipingDisks: true, isCordoning: true }, { unknown });
     state.owned.put({
@@ -254,17 +254,17 @@ describe("a reset on another board", () => {
     expect([await run(), k0s()]).toEqual([1, []]);
   });
 
-  test("cut at any call is held for as long as it has the original's identity, and ends new", async () => {
-    const whole = await clone();
-    const before = whole.host.calls.length;
-    await whole.run();
-    for (let call = 1; call <= whole.host.calls.length - before; call += 1) {
+  test("stays on hold after a power loss at any call while it has the original's identity, and ends with none of it", async () => {
+    const reference = await clone();
+    const before = reference.host.calls.length;
+    await reference.run();
+    for (let call = 1; call <= reference.host.calls.length - before; call += 1) {
       const { host, run, left, k0s } = await clone();
       host.dieAt(call, "after");
       expect(await run().catch(() => "cut")).toBe("cut");
       host.boot();
       host.put("/proc/self/mounts", "");
-      // As the initramfs decides.
+      // Decide on the hold as the initramfs would.
       if (left().includes(paths.board)) host.put(paths.otherBoard, "x");
       else expect([call, left()]).toEqual([call, []]);
       expect([call, await run(), k0s(), left()]).toEqual([call, 0, [], []]);
@@ -272,14 +272,14 @@ describe("a reset on another board", () => {
   }, 120_000);
 });
 
-describe("nothing is deleted through a kept mount", () => {
+describe("a reset never deletes files through a mount that must be kept", () => {
   const unit = "[Mount]\nWhat=/dev/x\nWhere=/srv/data\n";
-  const folder = "/etc/systemd/system";
+  const directory = "/etc/systemd/system";
 
-  test("data disks and what containers mounted are unmounted before k0s reset", async () => {
+  test("unmounts data disks and container mounts before k0s reset", async () => {
     const mounts = ["/var", "/srv/data", "/run/k0s/containerd/a/rootfs", "/var/lib/k0s/kubelet/pods/p/v"];
-    const { run, programs, host } = await resetting({ mounts });
-    host.put(`${folder}/srv-data.mount`, unit);
+    const { run, programs, host } = await setUpReset({ mounts });
+    host.put(`${directory}/srv-data.mount`, unit);
     expect(await run()).toBe(0);
     const k0s = programs().indexOf("/usr/bin/k0s reset");
     for (const argv of ["umount /srv/data", "umount --lazy /run/k0s/containerd/a/rootfs"]) {
@@ -289,23 +289,23 @@ describe("nothing is deleted through a kept mount", () => {
     expect(host.text("/proc/self/mounts")).toBe("/dev/x /var ext4 rw 0 0\n");
   });
 
-  test("one that somebody held for a moment made the node restart in the middle", async () => {
+  test("retries a briefly busy mount instead of rebooting", async () => {
     let held = 5;
     const umount: FakeProgram = (_, fake) => {
       if ((held -= 1) > 0) return { exitCode: 32, stderr: "umount: /srv/data: target is busy.\n" };
       fake.put("/proc/self/mounts", "");
       return "";
     };
-    const { run, programs, host } = await resetting({ mounts: ["/srv/data"], umount });
-    host.put(`${folder}/srv-data.mount`, unit);
+    const { run, programs, host } = await setUpReset({ mounts: ["/srv/data"], umount });
+    host.put(`${directory}/srv-data.mount`, unit);
     expect(await run()).toBe(0);
     expect(programs()).toContain("/usr/bin/k0s reset");
   });
 
-  test("one that stays busy: the node restarts once and goes on; busy again it fails, and k0s was never reset", async () => {
+  test("reboots once for a mount that stays busy, then fails without running k0s reset", async () => {
     const busy: FakeProgram = () => ({ exitCode: 32, stderr: "umount: /srv/data: target is busy.\n" });
-    const { run, programs, host, state, operation } = await resetting({ mounts: ["/srv/data"], umount: busy });
-    host.put(`${folder}/srv-data.mount`, unit);
+    const { run, programs, host, state, operation } = await setUpReset({ mounts: ["/srv/data"], umount: busy });
+    host.put(`${directory}/srv-data.mount`, unit);
     expect(await run()).toBe(0);
     expect(isRebooted(programs())).toBe(true);
     expect(await readResetIntent(host, paths)).toMatchObject({ ok: true, value: { restarts: 1 } });
@@ -313,12 +313,12 @@ describe("nothing is deleted through a kept mount", () => {
     expect(await run()).toBe(1);
     expect(state.operations.get(operation)?.failureReason).toContain("/srv/data can't be unmounted: umount:");
     expect(programs()).not.toContain("/usr/bin/k0s reset");
-    // What is to be done is not forgotten, and can be asked for again.
+    // The reset request is kept, and the reset can be requested again.
     expect(await isResetting(host, paths)).toBe(true);
   });
 
-  test("what is mounted below a folder that we empty is refused, whoever mounted it", async () => {
-    const { run, programs, host, said } = await resetting(
+  test("refuses to empty a directory that has anything mounted under it", async () => {
+    const { run, programs, host, said } = await setUpReset(
       { mounts: ["/opt", "/opt/cni/bin/foreign"] },
       { restarts: 1 },
     );
@@ -332,20 +332,20 @@ describe("nothing is deleted through a kept mount", () => {
   });
 
   test.each(["/var/log/pods", "/opt/cni/bin", "/var/lib/corium/backups"])(
-    "a disk that somebody mounted at %s was emptied",
-    async (point) => {
-      const mounts = ["/opt", "/usr/libexec/k0s", "/var/lib/corium", point];
-      const { run, programs, host, said } = await resetting({ mounts }, { restarts: 1 });
-      host.put(`${point}/file`, "precious");
+    "does not empty a disk that was mounted manually at %s",
+    async (mountPoint) => {
+      const mounts = ["/opt", "/usr/libexec/k0s", "/var/lib/corium", mountPoint];
+      const { run, programs, host, said } = await setUpReset({ mounts }, { restarts: 1 });
+      host.put(`${mountPoint}/file`, "precious");
       expect(await run()).toBe(1);
-      expect(said.join("\n")).toContain(`${point} is mounted`);
-      expect([programs().includes("/usr/bin/k0s reset"), host.text(`${point}/file`)]).toEqual([false, "precious"]);
+      expect(said.join("\n")).toContain(`${mountPoint} is mounted`);
+      expect([programs().includes("/usr/bin/k0s reset"), host.text(`${mountPoint}/file`)]).toEqual([false, "precious"]);
     },
   );
 
-  test("mounted below the state when all of k0s is gone already: not through that either", async () => {
+  test("does not delete through a mount under the state directory, even after k0s is gone", async () => {
     const mounts = ["/var/lib/corium", "/var/lib/corium/backups"];
-    const { run, host, said } = await resetting({ mounts }, { restarts: 1 });
+    const { run, host, said } = await setUpReset({ mounts }, { restarts: 1 });
     host.put("/var/lib/corium/backups/file", "precious");
     for (const path of [UNIT, `${paths.keptEtc}${UNIT.slice("/etc".length)}`]) await host.files.remove(path);
     expect(await run()).toBe(1);
@@ -354,27 +354,27 @@ describe("nothing is deleted through a kept mount", () => {
   });
 });
 
-test("a bundle outlasted a reset; it goes, as the snapshots do", async () => {
-  const { run, host } = await resetting();
+test("removes the upgrade bundle and the snapshots", async () => {
+  const { run, host } = await setUpReset();
   const files = ["/var/corium/upgrade/bundle.raucb", `${paths.stateDir}/state/snapshots/1.0.0-a/files.json`];
   for (const path of files) host.put(path, "left");
   expect([await run(), host.paths().filter((path) => files.includes(path))]).toEqual([0, []]);
 });
 
-test("nothing of the network plug-in is left for the next one", async () => {
-  const { run, host } = await resetting();
+test("removes all files of the CNI plugin", async () => {
+  const { run, host } = await setUpReset();
   const files = ["/opt/cni/bin/calico", "/etc/cni/net.d/10-calico.conflist", "/usr/libexec/k0s/kubelet-plugins/x"];
   for (const path of files) host.put(path, "");
   expect(await run()).toBe(0);
   expect(files.filter((path) => host.node(path) !== undefined)).toEqual([]);
 });
 
-test("k0s that runs although it was stopped is not worked round", async () => {
+test("fails instead of deleting k0s's data if k0s is still running after it was stopped", async () => {
   const running = () => ({
     exitCode: 1,
     stderr: "Error: another k0s process is still running, please stop k0s before reset\n",
   });
-  const { run, host, said } = await resetting(
+  const { run, host, said } = await setUpReset(
     { k0s: (argv) => (argv === "reset" ? running() : undefined) },
     { restarts: 1 },
   );
@@ -384,7 +384,7 @@ test("k0s that runs although it was stopped is not worked round", async () => {
   expect(host.node("/var/lib/k0s/pki/ca.key")).toBeDefined();
 });
 
-/** Once told to leave, the local member answers nothing more. */
+/** Fakes a cluster whose local etcd member stops responding once it has been told to leave. */
 function leavingCluster(): (argv: string) => ReturnType<FakeProgram> | undefined {
   let hasLeft = false;
   return (argv) => {

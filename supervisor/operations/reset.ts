@@ -1,7 +1,7 @@
 /**
- * Carries a reset out, and goes on with it after whatever stopped it. What is to be done stands in a file outside the
- * database; how far it is, the machine tells. Until the mark of the point of no return is there the node is what it was,
- * and a failure leaves it so; from then on k0s is not started any more, and there is only forward.
+ * Executes a reset and resumes it after any interruption. The request is stored in a file outside the database, and the
+ * progress is derived from the machine's state. Until the point-of-no-return marker is written, a failure leaves the
+ * node as it was. After that k0s is never started again and the reset can only move forward.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
@@ -29,34 +29,38 @@ export interface Resetting extends Pick<ResetReading, "host" | "readInventory"> 
   readonly paths: Paths;
   readonly version: string;
   readonly openErasable: () => ErasableState;
-  /** Onto the journal and the console. */
+  /** Writes a line to the journal and the console. */
   readonly say: (line: string) => void;
   readonly signal?: AbortSignal;
 }
 
-/** What is still in use is free after a restart, in which nothing of k0s is started; twice is no accident. */
-const RESTARTS = 1;
-/** k0s after a restart in the middle: etcd has to find its members. */
-const ANSWER_MS = 300_000;
-/** Where its answer would change nothing. */
-const SHORT_ANSWER_MS = 30_000;
+/**
+ * One reboot frees anything still in use, because no part of k0s starts during a reset. A second failure is not
+ * transient.
+ */
+const MAX_RESTARTS = 1;
+/** How long to wait for etcd, which must find its members again after a reboot during the reset. */
+const ETCD_TIMEOUT_MS = 300_000;
+/** How long to wait for etcd when its response would not change the outcome. */
+const SHORT_ETCD_TIMEOUT_MS = 30_000;
 const POLL_MS = 10_000;
 
-/** The exit status; 0 also when none was asked for. */
-export async function carryOutReset(resetting: Resetting): Promise<number> {
-  const { host, paths, say } = resetting;
+/** Executes the requested reset and returns the process exit code, which is 0 if no reset was requested. */
+export async function carryOutReset(ports: Resetting): Promise<number> {
+  const { host, paths, say } = ports;
   const read = await readResetIntent(host, paths);
   if (!read.ok) {
     say(formatError(read.error));
     return 1;
   }
   if (read.value === undefined) return 0;
-  // However it was asked for: at the rescue menu, or of the original before its disk was copied.
+  // A disk in a different machine is always reset as a clone, even if the reset was requested at the rescue menu or on
+  // the original before its disk was copied.
   const isHeld = (await readOtherBoard(host, paths)) !== undefined;
   const intent: ResetIntent = isHeld ? { ...read.value, isClone: true } : read.value;
-  const records = resetting.openErasable();
+  const records = ports.openErasable();
   try {
-    return await new Reset(resetting, records, intent).carryOut();
+    return await new Reset(ports, records, intent).carryOut();
   } finally {
     records.close();
   }
@@ -68,8 +72,8 @@ class Reset {
   #intent: ResetIntent;
   readonly #begun: Run | undefined;
 
-  constructor(resetting: Resetting, records: ErasableState, intent: ResetIntent) {
-    this.#with = resetting;
+  constructor(ports: Resetting, records: ErasableState, intent: ResetIntent) {
+    this.#with = ports;
     this.#records = records;
     this.#intent = intent;
     this.#begun = this.#takeOverOrBegin();
@@ -87,50 +91,56 @@ class Reset {
     }
     const erased = await this.#erase();
     if (!erased.ok) return this.#tryAfterRestart(erased.error);
-    const over = await removeResetFiles(host, paths);
-    if (!over.ok) return this.#tryAfterRestart(over.error);
+    const removed = await removeResetFiles(host, paths);
+    if (!removed.ok) return this.#tryAfterRestart(removed.error);
     say("the node is reset and restarts; it comes back unclaimed and waits for a claim together with a document");
     return this.#reboot();
   }
 
   async #leave(): Promise<Result<void, AppError>> {
-    const standing = await this.#standing();
-    if (!standing.ok) return standing;
-    const may = mayLeave(standing.value, this.#intent.mayDestroyCluster);
-    if (!may.ok) return may;
-    const read = await readReset(this.#reading(), standing.value, this.#intent.isWipingDisks);
+    const membership = await this.#standing();
+    if (!membership.ok) return membership;
+    const leaveCheck = mayLeave(membership.value, this.#intent.mayDestroyCluster);
+    if (!leaveCheck.ok) return leaveCheck;
+    const read = await readReset(this.#reading(), membership.value, this.#intent.isWipingDisks);
     if (!read.ok) return read;
     if (!read.value.plan.mayWipe.ok) return read.value.plan.mayWipe;
     this.#run?.plan([...read.value.plan.leave, ...read.value.plan.erase]);
     return this.#execute(read.value.plan.leave, leaveExecutors(this.#ports()));
   }
 
-  /** A member that left, or may have, is in no cluster any more, whether or not the mark could be written. */
+  /**
+   * Returns true if the node has left etcd or may have. It is then out of the cluster, whether or not the marker could
+   * be written.
+   */
   async #isPastReturn(): Promise<boolean> {
     if (this.#intent.isLeaving !== true) return false;
-    const standing = await readNodeStanding(this.#reading());
-    return !standing.ok || standing.value.kind !== "member";
+    const membership = await readNodeStanding(this.#reading());
+    return !membership.ok || membership.value.kind !== "member";
   }
 
-  /** k0s may be starting up, when the machine was restarted in the middle. */
+  /**
+   * Reads the node's cluster membership. It waits for etcd, because k0s may still be starting after a reboot during the
+   * reset.
+   */
   async #standing(): Promise<Result<ClusterPlace, AppError>> {
     const { host, signal } = this.#with;
     const { mayDestroyCluster, isLeaving } = this.#intent;
-    const limitMs = mayDestroyCluster || isLeaving === true ? SHORT_ANSWER_MS : ANSWER_MS;
-    const untilMs = host.clock.monotonicMs() + limitMs;
+    const limitMs = mayDestroyCluster || isLeaving === true ? SHORT_ETCD_TIMEOUT_MS : ETCD_TIMEOUT_MS;
+    const deadlineMs = host.clock.monotonicMs() + limitMs;
     for (;;) {
-      const standing = await readNodeStanding(this.#reading());
-      if (!standing.ok || standing.value.kind !== "silent") return standing;
+      const membership = await readNodeStanding(this.#reading());
+      if (!membership.ok || membership.value.kind !== "silent") return membership;
       const unit = await host.systemd.status(service("k0scontroller"));
-      const isComing = unit.ok && isUp(unit.value);
-      if (!isComing || host.clock.monotonicMs() > untilMs) {
-        if (isLeaving !== true) return standing;
+      const isK0sUp = unit.ok && isUp(unit.value);
+      if (!isK0sUp || host.clock.monotonicMs() > deadlineMs) {
+        if (isLeaving !== true) return membership;
         this.#warn(
           "etcd was told that this node leaves, and its answer was not heard: look with `kubectl get etcdmember`",
         );
         return ok({ kind: "gone" });
       }
-      this.#run?.report(`waiting for etcd to answer: ${standing.value.reason}`);
+      this.#run?.report(`waiting for etcd to answer: ${membership.value.reason}`);
       await host.clock.sleep(POLL_MS, signal);
       if (signal?.aborted === true) return fail("stopped", "stopped while waiting for etcd");
     }
@@ -172,36 +182,36 @@ class Reset {
     };
   }
 
-  async #note(more: Partial<ResetIntent>): Promise<Result<void, AppError>> {
+  async #note(changes: Partial<ResetIntent>): Promise<Result<void, AppError>> {
     const { host, paths } = this.#with;
-    const noted = { ...this.#intent, ...more };
-    const written = await writeResetIntent(host, paths, noted);
-    if (written.ok) this.#intent = noted;
+    const updated = { ...this.#intent, ...changes };
+    const written = await writeResetIntent(host, paths, updated);
+    if (written.ok) this.#intent = updated;
     return written;
   }
 
   #execute<S extends StepBase>(steps: readonly S[], executors: Executors<S>): Promise<Result<void, AppError>> {
     const { host, readInventory, say, signal } = this.#with;
     const { state } = this.#records;
-    const none: Journal = { intents: () => [], open: () => undefined, close: () => undefined };
+    const emptyJournal: Journal = { intents: () => [], open: () => undefined, close: () => undefined };
     return execute(steps, executors, {
       host,
       secrets: new Map(),
-      journal: state?.journal ?? none,
+      journal: state?.journal ?? emptyJournal,
       inventory: readInventory,
       ...(signal === undefined ? {} : { signal }),
-      onStep: ({ id, title }, at) => {
-        if (at === "running") say(title);
-        this.#run?.onStep({ id, title }, at);
+      onStep: ({ id, title }, stepState) => {
+        if (stepState === "running") say(title);
+        this.#run?.onStep({ id, title }, stepState);
       },
       onMessage: (message) => this.#run?.report(message),
     });
   }
 
-  /** The way back, before anything was erased: the node stays what it is. */
+  /** Rolls the reset back before anything was erased, so the node stays as it was. */
   async #abandon(error: AppError): Promise<number> {
     const { host, paths } = this.#with;
-    if (isStopped(error)) return 0;
+    if (isCausedByShutdown(error)) return 0;
     const node = this.#records.state?.baseline.get()?.hostname.toLowerCase();
     if (this.#intent.isCordoning === true && this.#intent.isClone !== true && node !== undefined) {
       const undone = await setCordon(host, node, undefined);
@@ -215,8 +225,8 @@ class Reset {
   async #tryAfterRestart(error: AppError): Promise<number> {
     const { host, paths } = this.#with;
     const { restarts } = this.#intent;
-    if (isStopped(error)) return 0;
-    if (restarts >= RESTARTS) return this.#fail(error);
+    if (isCausedByShutdown(error)) return 0;
+    if (restarts >= MAX_RESTARTS) return this.#fail(error);
     this.#intent = { ...this.#intent, restarts: restarts + 1 };
     const written = await writeResetIntent(host, paths, this.#intent);
     if (!written.ok) return this.#fail(error);
@@ -235,14 +245,14 @@ class Reset {
     this.#run?.fail(failureReason);
     const [message = ""] = failureReason.split("\n");
     state?.events.add({ atMs, kind: "reset-failed", severity: "error", message });
-    // The API may have been stopped for its files to be removed; whoever looks after this node asks it what went wrong.
+    // Start the API again so that the operator can ask what went wrong. It may have been stopped to remove its files.
     await host.systemd.start("corium-apid.service", { noBlock: true });
     return 1;
   }
 
   async #reboot(): Promise<number> {
-    const ran = await this.#with.host.exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
-    if (ran.exitCode === 0) return 0;
+    const result = await this.#with.host.exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
+    if (result.exitCode === 0) return 0;
     this.#with.say("systemctl could not restart the machine: restart it");
     return 1;
   }
@@ -254,7 +264,7 @@ class Reset {
     const known = this.#intent.operation === undefined ? undefined : state.operations.get(this.#intent.operation);
     const open = known !== undefined && !isOver(known.phase) ? known : state.operations.running();
     if (open?.kind === "reset") return takeOver({ host, state }, open.id);
-    // Asked for at the rescue menu, or failed before and gone on with.
+    // No reset operation is open if the reset was requested at the rescue menu or is resuming after a failure.
     const run = beginRun({ host, state, version }, "reset", known?.requester ?? { kind: "console" });
     return run.ok ? run.value : undefined;
   }
@@ -266,12 +276,12 @@ class Reset {
     this.#records.state?.events.add({ atMs, kind: "reset", severity: "warning", message });
   }
 
-  /** The operation, until it is erased with the records. */
+  /** Returns the reset's operation, or undefined once it has been erased with the other records. */
   get #run(): Run | undefined {
     const run = this.#begun;
     return run === undefined || this.#records.state?.operations.get(run.id) === undefined ? undefined : run;
   }
 }
 
-const isStopped = (error: AppError): boolean =>
-  error.code === "stopped" || (error.cause !== undefined && isStopped(error.cause));
+const isCausedByShutdown = (error: AppError): boolean =>
+  error.code === "stopped" || (error.cause !== undefined && isCausedByShutdown(error.cause));

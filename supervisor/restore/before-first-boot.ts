@@ -1,4 +1,7 @@
-/** What a machine that waits for a document gets of a backup, beside the document. Its claim, keys and disks stay its own. */
+/**
+ * Copies the parts of a backup, other than the document, onto a machine that has not had its first boot. The machine
+ * keeps its own claim, keys and disks.
+ */
 import type { NodeFile } from "../../lib/archive/model.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -13,20 +16,27 @@ import type { PlannedRestore, RestorePorts } from "./model.ts";
 
 const PRIVATE = { mode: 0o600 } as const;
 
-/** What the former machine was given. What its document rendered there is for the next one's to render, or not. */
-const isGiven = (path: string): boolean => /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && partOf(path) === undefined;
+/**
+ * Matches files that an operator gave to the backed-up machine. Files rendered from its document are excluded, because
+ * the new document decides whether to render them.
+ */
+const isOperatorProvidedFile = (path: string): boolean =>
+  /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && partOf(path) === undefined;
 
-/** Once this has returned no first boot founds a cluster here, whichever document it is given. */
+/**
+ * Prepares the next first boot to restore the backup. After this returns, first boot never creates a new cluster on
+ * this machine, regardless of its document.
+ */
 export function stageRestore(ports: RestorePorts, planned: PlannedRestore): Promise<Result<void, AppError>> {
   const { host, paths, state } = ports;
   const { files, k0s } = planned.backup;
-  const keyPaths = overlayKeys(planned);
+  const keyPaths = listOverlayKeyPaths(planned);
   const keys = files.filter(({ path }) => keyPaths.includes(path));
-  const secrets = files.filter(({ path }) => isGiven(path) && path !== paths.config);
+  const secrets = files.filter(({ path }) => isOperatorProvidedFile(path) && path !== paths.config);
   return inTurn([
     () => host.files.mkdir(workFolder(paths), { mode: 0o700 }),
     () => host.files.write(givenArchive(paths), JSON.stringify(k0s), PRIVATE),
-    ...secrets.map((file) => () => give(ports, file)),
+    ...secrets.map((file) => () => restoreFileIfAbsent(ports, file)),
     ...(keys.length === 0 ? [] : [() => host.files.mkdir(keyFolder.path, keyFolder)]),
     ...keys.map(
       ({ path, content }) =>
@@ -37,15 +47,18 @@ export function stageRestore(ports: RestorePorts, planned: PlannedRestore): Prom
   ]);
 }
 
-/** What the machine was given already is newer than the backup. */
-async function give({ host }: RestorePorts, file: NodeFile): Promise<Result<void, AppError>> {
-  const there = await host.files.stat(file.path);
-  if (!there.ok || there.value !== null) return there.ok ? ok(undefined) : there;
+/** Never overwrites a file, because one that this machine was already given is newer than the backup. */
+async function restoreFileIfAbsent({ host }: RestorePorts, file: NodeFile): Promise<Result<void, AppError>> {
+  const existing = await host.files.stat(file.path);
+  if (!existing.ok || existing.value !== null) return existing.ok ? ok(undefined) : existing;
   return host.files.write(file.path, file.content, PRIVATE);
 }
 
-/** Peers know the node by a key that it made itself. It goes with the address in the overlay, and to no other. */
-function overlayKeys({ backup, document }: PlannedRestore): readonly string[] {
+/**
+ * Returns the self-generated WireGuard keys to restore. Peers know the node by its key, so a key is restored only to an
+ * interface with the same name and overlay address.
+ */
+function listOverlayKeyPaths({ backup, document }: PlannedRestore): readonly string[] {
   const before = parseDocument(backup.document, { nowMs: ANY_TIME }).document?.wireguard ?? [];
   return document.wireguard
     .filter(({ name, address }) => before.some((old) => old.name === name && String(old.address) === String(address)))

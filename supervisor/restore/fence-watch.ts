@@ -1,6 +1,6 @@
 /**
- * On a restored node: greets the former controllers, so that they stand down. On one that has stood down: stops what still runs
- * of the old cluster, and says so (docs/adr/0605-former-controllers.md).
+ * On a restored node, this watch contacts the stale controllers so that they fence themselves. On a fenced controller,
+ * it stops whatever still runs of the old cluster and reports the problem (docs/adr/0605-former-controllers.md).
  */
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
@@ -14,7 +14,7 @@ import { type Controller, describeOrder, overrule, readStoodDown } from "./stand
 import type { Trouble } from "../node/trouble.ts";
 import { type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
-/** Less than k0s takes from its start to a quorum, as a rule. */
+/** This interval is usually shorter than the time k0s needs from its start to a quorum. */
 const POLL_MS = 5_000;
 
 export interface StandDownWatch extends Controller, Pick<WatchPorts, "say"> {
@@ -26,31 +26,31 @@ export interface StandDownWatcher extends Watcher, Pick<Greeter, "answer"> {
   readonly troubles: () => readonly Trouble[];
 }
 
-export function standDownWatcher(watch: StandDownWatch): StandDownWatcher {
-  const { host, state, document } = watch;
-  const { greet, answer } = greeter(watch);
-  let why: string | undefined;
+export function standDownWatcher(ports: StandDownWatch): StandDownWatcher {
+  const { host, state, document } = ports;
+  const { greet, answer } = greeter(ports);
+  let fenceReason: string | undefined;
   let k0s: "left" | "stopping" | "stopped" = "left";
 
   async function stopAll(): Promise<Result<void, AppError>> {
     const stopped = await stop(host);
     if (!stopped.ok) return stopped;
     const vip = virtualAddressOf(document()?.ha);
-    // A keepalived that had to be killed leaves it on the link.
+    // If keepalived had to be killed, it leaves the virtual IP on the interface.
     if (vip !== undefined) await host.exec({ argv: ["ip", "address", "flush", "to", vip], timeoutMs: 10_000 });
-    // Pods outlive k0s, and end when this unit stops. It has to be active again for the next time.
+    // Pods outlive k0s and stop only when this unit stops. Restart it so that it is active for the next time.
     await host.systemd.restart("corium-pods.service");
     return stopped;
   }
 
   async function look(): Promise<void> {
-    const order = await readStoodDown(watch);
-    why = order === undefined ? undefined : describeOrder(order);
+    const order = await readStoodDown(ports);
+    fenceReason = order === undefined ? undefined : describeOrder(order);
     if (order === undefined) {
       k0s = "left";
       return greet((readRestored(state.meta)?.former ?? []).map(({ address }) => address));
     }
-    // A reset stops all of it itself, and the unit of the pods has to stay stopped.
+    // A reset stops everything itself and needs the pods unit to stay stopped.
     if (k0s === "stopped" || state.operations.running()?.kind === "reset") return;
     k0s = "stopping";
     const stopped = await stopAll().finally(() => (k0s = "left"));
@@ -58,24 +58,25 @@ export function standDownWatcher(watch: StandDownWatch): StandDownWatcher {
     k0s = "stopped";
   }
 
-  function waysOn(): string {
-    const known = document();
-    const flags = `--destroy-cluster${known !== undefined && isOnDataDisk(known) ? " --wipe-disks" : ""}`;
+  function formatRecoveryHint(): string {
+    const currentDocument = document();
+    const flags = `--destroy-cluster${currentDocument !== undefined && isOnDataDisk(currentDocument) ? " --wipe-disks" : ""}`;
     return `\`cctl reset NODE ${flags}\` and have it join anew; if the restore was the mistake, switch that node off and \`cctl overrule NODE\``;
   }
 
-  const loop = watcher(watch, { look, pollMs: POLL_MS, isSlow: true, failure: "a former controller may go on" });
+  const loop = watcher(ports, { look, pollMs: POLL_MS, isSlow: true, failure: "a former controller may go on" });
   return {
     ...loop,
-    troubles: () => (why === undefined ? [] : [{ name: "stood down", message: `${why}: ${waysOn()}` }]),
-    async answer(given) {
-      const answered = await answer(given);
-      if (answered !== undefined && (await readStoodDown(watch)) !== undefined) loop.wake();
-      return answered;
+    troubles: () =>
+      fenceReason === undefined ? [] : [{ name: "stood down", message: `${fenceReason}: ${formatRecoveryHint()}` }],
+    async answer(request) {
+      const response = await answer(request);
+      if (response !== undefined && (await readStoodDown(ports)) !== undefined) loop.wake();
+      return response;
     },
     async overrule(who) {
       if (k0s === "stopping") return fail("busy", "k0s is still being stopped", { hint: "ask again in a minute" });
-      return overrule(watch, who).finally(loop.wake);
+      return overrule(ports, who).finally(loop.wake);
     },
   };
 }

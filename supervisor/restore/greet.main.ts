@@ -1,4 +1,7 @@
-/** `corium greet`: before k0s starts, a controller asks the others whether its cluster was restored. Composition root. */
+/**
+ * Entry point and composition root of `corium greet`. Before k0s starts, a controller asks its peers whether the
+ * cluster was restored elsewhere.
+ */
 import { realHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";

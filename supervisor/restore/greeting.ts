@@ -1,6 +1,6 @@
 /**
- * What controllers that share k0s's CA tell each other of a restore, and who gives way to whom. Pure.
- * See docs/adr/0605-former-controllers.md.
+ * Defines the signed messages in which controllers that share a k0s CA tell each other about a restore and order a
+ * stale controller to fence itself. This file is pure. See docs/adr/0605-former-controllers.md.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { z } from "zod";
@@ -10,43 +10,46 @@ import type { Secret } from "../../lib/core/secret.ts";
 export const GREETING_PATH = "/v1/restore/greeting";
 export const GREETING_BYTES = 16 * 1024;
 
-/** One life of a controller's data: joining anew, a restore and an overruling each begin another. */
-const lifeSchema = z.object({ hostname: z.string(), sinceMs: z.number() });
+/** Identifies one generation of a controller's data. Rejoining, a restore and unfencing each start a new generation. */
+const dataGenerationSchema = z.object({ hostname: z.string(), sinceMs: z.number() });
 
-const cardSchema = lifeSchema.extend({
-  /** By these it is found among the members of etcd. A restored node is a member of its own alone, and gives none. */
+const peerIdentitySchema = dataGenerationSchema.extend({
+  /**
+   * The addresses by which the sender is looked up among the etcd members. A restored node sends none, because it
+   * belongs only to its own etcd.
+   */
   addresses: z.array(z.string()),
   restoredAtMs: z.number().exactOptional(),
 });
 
-const greetingSchema = z.object({ from: cardSchema, standDown: lifeSchema.exactOptional() });
+const peerMessageSchema = z.object({ from: peerIdentitySchema, standDown: dataGenerationSchema.exactOptional() });
 
 export const sealedSchema = z.strictObject({
   text: z.string(),
   mac: z.string().meta({ description: "HMAC-SHA-256 of the text, by the key of k0s's CA" }),
 });
 
-export type Card = Readonly<z.infer<typeof cardSchema>>;
-export type Greeting = Readonly<z.infer<typeof greetingSchema>>;
+export type Card = Readonly<z.infer<typeof peerIdentitySchema>>;
+export type Greeting = Readonly<z.infer<typeof peerMessageSchema>>;
 export type Sealed = Readonly<z.infer<typeof sealedSchema>>;
 
-const macOf = (key: Secret, text: string): string =>
+const computeMac = (key: Secret, text: string): string =>
   createHmac("sha256", `greeting:${key.reveal().trim()}`).update(text).digest("hex");
 
-export function seal(key: Secret, greeting: Greeting): Sealed {
-  const text = JSON.stringify(greeting);
-  return { text, mac: macOf(key, text) };
+export function seal(key: Secret, message: Greeting): Sealed {
+  const text = JSON.stringify(message);
+  return { text, mac: computeMac(key, text) };
 }
 
-/** Undefined for whatever was not sealed with this key. */
-export function unseal(key: Secret, given: unknown): Greeting | undefined {
-  const { data } = sealedSchema.safeParse(given);
+/** Returns the message, or undefined if it was not signed with this key. */
+export function unseal(key: Secret, input: unknown): Greeting | undefined {
+  const { data } = sealedSchema.safeParse(input);
   if (data === undefined) return undefined;
-  const [got, wanted] = [Buffer.from(data.mac), Buffer.from(macOf(key, data.text))];
-  if (got.length !== wanted.length || !timingSafeEqual(got, wanted)) return undefined;
-  return greetingSchema.safeParse(parseJson(data.text)).data;
+  const [actual, expected] = [Buffer.from(data.mac), Buffer.from(computeMac(key, data.text))];
+  if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) return undefined;
+  return peerMessageSchema.safeParse(parseJson(data.text)).data;
 }
 
-/** An order names the life that it ends, so one that is played again later ends no other. */
+/** A fence order names the data generation it applies to, so replaying it later cannot fence a newer generation. */
 export const isOrderFor = (own: Card, { standDown }: Greeting): boolean =>
   standDown?.hostname === own.hostname && standDown.sinceMs === own.sinceMs;

@@ -1,4 +1,7 @@
-/** The operation `restore`. It ends as after, or as before: whatever fails or is cut off before its last step is put back. */
+/**
+ * Restores a backup onto a node in service, as the `restore` operation. It either completes or leaves the old data in
+ * place, because any failure or interruption before the last step is rolled back.
+ */
 import { missingMount, NOT_MOUNTED } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
@@ -42,30 +45,34 @@ const STEPS = {
   discard: { id: "restore:discard", title: "delete the data that was set aside" },
 } as const;
 
-interface Node extends Swap {
+interface NodePorts extends Swap {
   readonly state: State;
 }
 
 type Planned = Pick<PlannedRestore, "restored" | "hostname"> & { readonly backup: { readonly k0s: Staged } };
 
-export function beginRestore(node: Node & { readonly version: string }, planned: Planned, requester: Requester): Begun {
-  const begun = beginRun(node, "restore", requester, Object.values(STEPS));
-  if (!begun.ok) return busyWith(begun.error);
-  return { kind: "begun", operation: begun.value.id, ended: carryOut(node, begun.value, planned) };
+export function beginRestore(
+  node: NodePorts & { readonly version: string },
+  planned: Planned,
+  requester: Requester,
+): Begun {
+  const started = beginRun(node, "restore", requester, Object.values(STEPS));
+  if (!started.ok) return busyWith(started.error);
+  return { kind: "begun", operation: started.value.id, ended: executeRestore(node, started.value, planned) };
 }
 
-async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Planned): Promise<void> {
+async function executeRestore(node: NodePorts, run: Run, { backup, restored, hostname }: Planned): Promise<void> {
   const { host, state } = node;
   // If this fails, the daemon's next start removes the file.
   const removeStaged = () => host.files.remove(ACCEPTED);
-  const giveUp = async (error: AppError): Promise<void> => {
+  const failUnchanged = async (error: AppError): Promise<void> => {
     await removeStaged();
     run.fail(`${formatError(error)}\nnothing was changed`);
   };
   const stacks = await listEmptyStacks(host.files);
-  if (!stacks.ok) return giveUp(stacks.error);
+  if (!stacks.ok) return failUnchanged(stacks.error);
   const config = await host.files.read(K0S_CONFIG);
-  if (!config.ok) return giveUp(config.error);
+  if (!config.ok) return failUnchanged(config.error);
   const warn = (message: string): void => tell(node, { kind: "restore", severity: "warning", message });
   const k0s = readStaged(host.files, ACCEPTED, backup.k0s);
   const archive = archiveFor(k0s, config.value, keepEntries(stacks.value), { host, warn });
@@ -86,10 +93,10 @@ async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Pl
   await removeStaged();
   if (done.ok) return finish(node, run);
   run.report("putting the old data back");
-  await takeBack(node, run, done.error);
+  await rollBack(node, run, done.error);
 }
 
-async function finish(node: Node, run: Run): Promise<void> {
+async function finish(node: NodePorts, run: Run): Promise<void> {
   dateRestore(node.state.meta, node.host.clock.nowMs());
   const discarded = await run.step(STEPS.discard, () => inTurn([() => dropHoldAside(node), () => discard(node)]));
   if (!discarded.ok) {
@@ -99,44 +106,51 @@ async function finish(node: Node, run: Run): Promise<void> {
   run.succeed({ kind: "restored", severity: "info", message: `the cluster was restored from a backup (${run.id})` });
 }
 
-async function takeBack(node: Node, run: Run | undefined, why: AppError): Promise<void> {
-  const back = await inTurn([() => putHoldBack(node), () => putBack(node), () => start(node.host)]);
-  const error = back.ok
-    ? why
-    : appError("stuck", `${why.message}, and k0s could not be started with its old data`, {
-        cause: back.error,
+async function rollBack(node: NodePorts, run: Run | undefined, cause: AppError): Promise<void> {
+  const rolledBack = await inTurn([() => putHoldBack(node), () => putBack(node), () => start(node.host)]);
+  const error = rolledBack.ok
+    ? cause
+    : appError("stuck", `${cause.message}, and k0s could not be started with its old data`, {
+        cause: rolledBack.error,
         hint: "nothing of the old data was deleted; restore again, or `cctl reboot` the node, which puts it back",
       });
-  const message = `the restore came to nothing: ${error.message}${back.ok ? "; k0s has its old data" : ""}`;
+  const message = `the restore came to nothing: ${error.message}${rolledBack.ok ? "; k0s has its old data" : ""}`;
   const event = { kind: "restore-failed", severity: "error", message } as const;
   if (run === undefined) tell(node, event);
-  else run.end({ phase: back.ok ? "rolled-back" : "failed", failureReason: formatError(error) }, event);
+  else run.end({ phase: rolledBack.ok ? "rolled-back" : "failed", failureReason: formatError(error) }, event);
 }
 
-/** Else the folders below the mount point would be taken for k0s's data. */
+/**
+ * Fails if the disk for k0s's data is not mounted. The directories under the bare mount point would otherwise be
+ * mistaken for that data.
+ */
 export async function refuseUnmounted(host: Host, document: Document): Promise<Result<void, AppError>> {
   const missing = await missingMount(host, REPLACED, mountPointsOf(document));
   if (!missing.ok || missing.value === undefined) return missing.ok ? ok(undefined) : missing;
   return fail(NOT_MOUNTED, `the data of k0s is on ${missing.value}, which is not mounted`);
 }
 
-/** At each start of the daemon of a node in service, before k0s is up. `NOT_MOUNTED` is asked again later. */
-export async function recoverRestore(node: Node): Promise<Result<void, AppError>> {
+/**
+ * Finishes or rolls back an interrupted restore. It runs at each daemon start on a node in service, before k0s is up.
+ * The caller retries later if it fails with `NOT_MOUNTED`.
+ */
+export async function recoverRestore(node: NodePorts): Promise<Result<void, AppError>> {
   const { host, state } = node;
-  const cut = cutOff(state).find(({ settledBy }) => settledBy === "set-aside");
+  const interrupted = cutOff(state).find(({ settledBy }) => settledBy === "set-aside");
   const held = await isHeld(node);
   if (!held.ok) return held;
-  const document = cut !== undefined || held.value ? documentReader(state)()?.document : undefined;
+  const document = interrupted !== undefined || held.value ? documentReader(state)()?.document : undefined;
   if (document === undefined) return ok(undefined);
   const mounted = await refuseUnmounted(host, document);
   if (!mounted.ok) return mounted;
   const committed = await isCommitted(node);
   if (!committed.ok) return committed;
-  const run = cut === undefined ? undefined : takeOver(node, cut.id);
-  const stateOf = (step: { readonly id: string }) => cut?.steps.find(({ id }) => id === step.id)?.state ?? "pending";
-  // Before that step, what is committed is an earlier restore's.
-  const isThrough = stateOf(STEPS.tidy) === "done" || (stateOf(STEPS.tidy) === "running" && committed.value);
-  if (run !== undefined && isThrough) await finish(node, run);
-  else await takeBack(node, run, appError("cut-off", "the node or its program stopped in the middle"));
+  const run = interrupted === undefined ? undefined : takeOver(node, interrupted.id);
+  const stateOf = (step: { readonly id: string }) =>
+    interrupted?.steps.find(({ id }) => id === step.id)?.state ?? "pending";
+  // Before the tidy step, a commit marker can only come from an earlier restore.
+  const isPastCommit = stateOf(STEPS.tidy) === "done" || (stateOf(STEPS.tidy) === "running" && committed.value);
+  if (run !== undefined && isPastCommit) await finish(node, run);
+  else await rollBack(node, run, appError("cut-off", "the node or its program stopped in the middle"));
   return ok(undefined);
 }

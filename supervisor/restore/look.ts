@@ -1,4 +1,4 @@
-/** Whether this node can take a backup, and what would become of it. Changes nothing. */
+/** Checks whether a backup can be restored onto this node and what the result would be. This file changes nothing. */
 import { isIP } from "node:net";
 import { clusterIdOf, withFileName } from "../../lib/archive/archive.ts";
 import type { Backup, Manifest } from "../../lib/archive/model.ts";
@@ -36,14 +36,17 @@ import { refuseUnmounted } from "./in-service.ts";
 import type { PlannedRestore, RestorePorts } from "./model.ts";
 import type { Uploaded } from "./upload.ts";
 
-type Former = Restored["former"];
-type Looked = Promise<Result<Omit<PlannedRestore, "backup" | "answering">, AppError>>;
+type StaleControllers = Restored["former"];
+type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "answering">, AppError>>;
 
-/** `uploaded`: the archive that the operator's key opened. `given`: a document instead of the backup's. */
+/**
+ * `uploaded` is the archive that was decrypted with the operator's key. `documentText` optionally replaces the document
+ * in the backup.
+ */
 export async function planRestore(
   ports: RestorePorts,
   uploaded: Uploaded,
-  given: string | undefined,
+  documentText: string | undefined,
 ): Promise<Result<PlannedRestore, AppError>> {
   const { host, state, version } = ports;
   const k0sVersion = await readVersion(host);
@@ -53,48 +56,59 @@ export async function planRestore(
   if (!opened.ok) return err(withFileName("the backup", opened.error));
   const backup = opened.value;
   const baseline = state.baseline.get();
-  if (baseline !== undefined && given !== undefined) {
+  if (baseline !== undefined && documentText !== undefined) {
     return fail("in-service", "a node in service keeps its document when it is restored", {
       hint: "leave --config out, and `cctl apply` it afterwards",
     });
   }
-  const looked = await (baseline === undefined
-    ? lookBeforeFirstBoot(ports, backup, uploaded, given ?? backup.document)
-    : lookInService(ports, backup, baseline));
-  if (!looked.ok) return looked;
+  const inspection = await (baseline === undefined
+    ? inspectBeforeFirstBoot(ports, backup, uploaded, documentText ?? backup.document)
+    : inspectInService(ports, backup, baseline));
+  if (!inspection.ok) return inspection;
   // Before a first boot, a data disk for k0s is not mounted yet.
-  const isMeasurable = baseline !== undefined || !isOnDataDisk(looked.value.document);
-  const room = isMeasurable ? await refuseNoRoom(ports, backup) : ok(undefined);
-  if (!room.ok) return room;
+  const isMeasurable = baseline !== undefined || !isOnDataDisk(inspection.value.document);
+  const spaceCheck = isMeasurable ? await checkFreeSpace(ports, backup) : ok(undefined);
+  if (!spaceCheck.ok) return spaceCheck;
   const k0s = { key: uploaded.key, offset: backup.k0s.offset, sizeBytes: backup.k0s.sizeBytes };
-  return ok({ ...looked.value, backup: { ...backup, k0s }, answering: await whoAnswers(host, looked.value.restored) });
+  return ok({
+    ...inspection.value,
+    backup: { ...backup, k0s },
+    answering: await whoAnswers(host, inspection.value.restored),
+  });
 }
 
-async function lookInService(ports: RestorePorts, backup: Backup, baseline: Baseline): Looked {
+async function inspectInService(ports: RestorePorts, backup: Backup, baseline: Baseline): InspectionResult {
   const { host, state } = ports;
   const { manifest } = backup;
   const document = documentReader(state)()?.document;
   if (document === undefined) return fail("state", "the recorded document of this node can't be read by this release");
-  const before = documentOf(backup);
+  const before = parseBackupDocument(backup);
   const findings = [...lintRestore(document, manifest), ...lintCni(before, document)];
-  if (hasErrors(findings)) return refusedBy(findings, "restore it onto another machine");
+  if (hasErrors(findings)) return unfitFailure(findings, "restore it onto another machine");
   const mounted = await refuseUnmounted(host, document);
   if (!mounted.ok) return mounted;
   const ca = await host.files.readText(`${K0S_DATA}/pki/ca.crt`);
-  // A node that lost its certificates has only the name to go by.
+  // If the node has lost its certificates, only the cluster name can be compared.
   if (ca.ok ? clusterIdOf(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
-    const theirs = `${manifest.cluster.name} of ${manifest.hostname}`;
-    return fail("other-cluster", `the backup is of another cluster (${theirs}) than this node's, with other keys`, {
-      hint: "if this one is to go: `cctl reset` the node, `cctl enroll` it without a document, and restore onto that",
-    });
+    const backupCluster = `${manifest.cluster.name} of ${manifest.hostname}`;
+    return fail(
+      "other-cluster",
+      `the backup is of another cluster (${backupCluster}) than this node's, with other keys`,
+      {
+        hint: "if this one is to go: `cctl reset` the node, `cctl enroll` it without a document, and restore onto that",
+      },
+    );
   }
-  // Neither answers where the cluster is down, which is what a restore is for.
+  // Both queries fail if the cluster is down, which is expected during a restore.
   const [members, nodes] = await Promise.all([
     manifest.datastore === "etcd" ? readMembers(host) : ok([]),
     readNodes(host),
   ]);
   const present = members.ok ? members.value.map(({ name, url }) => ({ name, address: peerAddressOf(url) })) : [];
-  const former = await formerOf(host, manifest, baseline, [...present, ...(readRestored(state.meta)?.former ?? [])]);
+  const former = await listStaleControllers(host, manifest, baseline, [
+    ...present,
+    ...(readRestored(state.meta)?.former ?? []),
+  ]);
   if (!former.ok) return former;
   const strayStacks = await listStrayStacks(
     host.files,
@@ -109,7 +123,7 @@ async function lookInService(ports: RestorePorts, backup: Backup, baseline: Base
       handedOver: state.handover.done()?.stack,
       strayStacks: strayStacks.value,
     }),
-    restored: { ...recordOf(host, manifest), former: former.value },
+    restored: { ...createRestoreRecord(host, manifest), former: former.value },
     hostname: baseline.hostname,
     text: baseline.document.text,
     document,
@@ -118,29 +132,35 @@ async function lookInService(ports: RestorePorts, backup: Backup, baseline: Base
   });
 }
 
-async function lookBeforeFirstBoot(ports: RestorePorts, backup: Backup, uploaded: Uploaded, given: string): Looked {
+async function inspectBeforeFirstBoot(
+  ports: RestorePorts,
+  backup: Backup,
+  uploaded: Uploaded,
+  documentText: string,
+): InspectionResult {
   const { manifest, database } = backup;
-  const text = withoutJoin(given);
+  const text = withoutJoin(documentText);
   const hint = "give it another document with --config";
   const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
-  if (document === undefined || hasErrors(findings)) return refusedBy(findings, hint);
-  const before = documentOf(backup);
+  if (document === undefined || hasErrors(findings)) return unfitFailure(findings, hint);
+  const before = parseBackupDocument(backup);
   const otherCni = lintCni(before, document);
-  if (hasErrors(otherCni)) return refusedBy(otherCni, hint);
+  if (hasErrors(otherCni)) return unfitFailure(otherCni, hint);
   const image = await collect(uploaded.read(database)).then(ok, streamFailure);
   const handedOver = image.ok ? handoverInImage(image.value) : image;
   if (!handedOver.ok) return handedOver;
   const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
-  const restored = { ...recordOf(ports.host, manifest), former: [], firstBoot };
+  const restored = { ...createRestoreRecord(ports.host, manifest), former: [], firstBoot };
   const planned = await inspectAndPlan(ports, document, sha256Of(text), secretFields(document), {
     isDry: true,
     restored,
   });
   if (!planned.ok) return planned;
   const { plan } = planned.value;
-  if (hasErrors(plan.findings)) return refusedBy(plan.findings, `switch off what is left of the cluster, or ${hint}`);
+  if (hasErrors(plan.findings))
+    return unfitFailure(plan.findings, `switch off what is left of the cluster, or ${hint}`);
   const { machineId } = await readMachine(ports.host);
-  const former = await formerOf(ports.host, manifest, { machineId, addresses: plan.addresses });
+  const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;
   return ok({
     removals: listRemovals({
@@ -159,10 +179,10 @@ async function lookBeforeFirstBoot(ports: RestorePorts, backup: Backup, uploaded
   });
 }
 
-const documentOf = ({ document }: Backup): Document | undefined =>
+const parseBackupDocument = ({ document }: Backup): Document | undefined =>
   parseDocument(document, { nowMs: ANY_TIME }).document;
 
-const recordOf = (
+const createRestoreRecord = (
   { clock }: Host,
   { datastore, controllers, at, notRunning = [] }: Manifest,
 ): Omit<Restored, "former"> => ({
@@ -172,22 +192,26 @@ const recordOf = (
   workload: { sinceMs: Math.max(clock.nowMs(), Date.parse(at)), notRunning, state: "waiting" },
 });
 
-/** Those of the backup and `more`, each once. This machine is none of them, by whichever address it has or had. */
-async function formerOf(
+/**
+ * Returns the backup's controllers plus `additional`, without duplicates. This machine is excluded under any of its
+ * current or former addresses.
+ */
+async function listStaleControllers(
   host: Host,
   { controllers, machineId }: Manifest,
   own: { readonly machineId: string; readonly addresses: RecordedAddresses },
-  more: Former = [],
-): Promise<Result<Former, AppError>> {
+  additional: StaleControllers = [],
+): Promise<Result<StaleControllers, AppError>> {
   const network = await readNetwork(host);
   if (!network.ok) return network;
-  // Where k0s chooses its address none is recorded, and that of an overlay is on no link before a first boot.
+  // Both sources are needed: no address is recorded if k0s chooses it, and an overlay address is on no interface before
+  // first boot.
   const onLinks = network.value.links.flatMap(({ addresses }) => addresses.map(({ address }) => address));
   const addresses = [...onLinks, ...Object.values(own.addresses)];
   const listed = controllers.flatMap(({ name, address, isSelf }) =>
     address === undefined || (isSelf && machineId === own.machineId) ? [] : [{ name, address }],
   );
-  const all = new Map([...more, ...listed].map((one) => [`${one.name} ${one.address}`, one]));
+  const all = new Map([...additional, ...listed].map((one) => [`${one.name} ${one.address}`, one]));
   return ok(
     [...all.values()].filter(
       ({ address }) => isIP(address) !== 0 && !addresses.some((each) => isSameAddress(each, address)),
@@ -195,14 +219,17 @@ async function formerOf(
   );
 }
 
-const refusedBy = (findings: readonly Finding[], hint: string): Result<never, AppError> =>
+const unfitFailure = (findings: readonly Finding[], hint: string): Result<never, AppError> =>
   fail("restore-unfit", "this node can't take the backup", {
     details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
     hint,
   });
 
-/** k0s unpacks the datastore beside its data, and builds the new data from that copy. */
-async function refuseNoRoom({ freeBytes }: RestorePorts, { k0s }: Backup): Promise<Result<void, AppError>> {
+/**
+ * Requires free space for twice the datastore, because k0s unpacks a copy next to its data and builds the new data from
+ * that copy.
+ */
+async function checkFreeSpace({ freeBytes }: RestorePorts, { k0s }: Backup): Promise<Result<void, AppError>> {
   const free = await freeBytes(K0S_DATA);
   if (!free.ok) return free;
   const neededBytes = 2 * k0s.unpackedBytes;

@@ -1,4 +1,4 @@
-/** A restore as the API has it. */
+/** Defines the dependencies and the plan of a restore, as the API uses them. */
 import type { Backup } from "../../lib/archive/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -20,7 +20,7 @@ export interface RestorePorts {
   readonly version: string;
   readonly freeBytes: LargeFiles["freeBytes"];
   readonly readInventory: () => Promise<Result<Inventory, AppError>>;
-  /** The whole judgement of a document that this node is given. */
+  /** Parses and fully validates a document given to this node. */
   readonly parse: (
     text: string,
     nowMs: number,
@@ -32,20 +32,20 @@ export interface RestoreService extends RestorePorts {
   readonly say: (line: string) => void;
 }
 
-/** Nothing is left to decide. */
+/** A validated restore that is ready to execute. */
 export interface PlannedRestore {
-  /** `k0s` is its archive in the staged upload. */
+  /** The validated backup. `k0s` locates the k0s archive in the staged upload. */
   readonly backup: Omit<Backup, "k0s" | "database"> & { readonly k0s: Staged };
   readonly restored: Restored;
-  /** What the node is called, and the document that it runs, afterwards. */
+  /** The node's hostname after the restore. `text` and `document` are the document it will then run. */
   readonly hostname: string;
   readonly text: string;
   readonly document: Document;
-  /** The former controllers that answered just now. */
+  /** The stale controllers that were still reachable during planning. */
   readonly answering: Restored["former"];
-  /** The Nodes of the cluster as it is now, where that can be asked. */
+  /** The cluster's current Nodes, or an empty list if the cluster does not respond. */
   readonly nodes: readonly string[];
   readonly findings: readonly Finding[];
-  /** What k0s will delete because `document` is not the backup's. */
+  /** The objects that k0s will delete because `document` differs from the backup's. */
   readonly removals: Removals;
 }

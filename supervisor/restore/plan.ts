@@ -1,4 +1,4 @@
-/** What a restore will do, in words. Pure. */
+/** Describes for the operator what a restore will lose, keep and warn about. This file is pure. */
 import { secretFilesOf } from "../../config/secret-files.ts";
 import type { RestoreAnswer } from "../../api/restore.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
@@ -13,9 +13,9 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
   const isInService = restored.firstBoot === undefined;
   const isSameDocument = planned.text === backup.document;
   const known = [...(manifest.nodes ?? planned.nodes), hostname, ...restored.former.map(({ name }) => name)];
-  const later = planned.nodes.filter((node) => !known.some((name) => name.toLowerCase() === node));
+  const newerNodes = planned.nodes.filter((node) => !known.some((name) => name.toLowerCase() === node));
   const deleted = restored.controllers.filter((name) => name.toLowerCase() !== hostname.toLowerCase());
-  const when = (isSo: boolean, line: string): readonly string[] => (isSo ? [line] : []);
+  const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
   return {
     onto: isInService ? "in-service" : "first-boot",
     hostname,
@@ -24,8 +24,8 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
       `every change to the cluster's objects since ${manifest.at}: what was made since is gone, what was deleted is back`,
       ...removals.lost,
       ...when(
-        later.length > 0,
-        `the Nodes that joined since, until \`cctl restart WORKER k0sworker\`: ${later.join(", ")}`,
+        newerNodes.length > 0,
+        `the Nodes that joined since, until \`cctl restart WORKER k0sworker\`: ${newerNodes.join(", ")}`,
       ),
       ...when(
         deleted.length > 0,

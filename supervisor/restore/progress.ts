@@ -1,9 +1,12 @@
-/** How far the last restore has come after its data was put in place. A restore is finished when the workload runs. */
+/**
+ * Reports the progress of the last restore after its data was put in place. A restore is finished when the workloads
+ * are running.
+ */
 import type { RestoreProgress } from "../../api/restore.ts";
 import type { Meta } from "../../state/meta.ts";
 import { type AwaitedWorkload, readDates, readRestored } from "../../state/restored.ts";
 
-/** After this time a restore reports what is still missing. */
+/** After this time a restore reports the Nodes and workloads that are still missing. */
 export const WORKLOAD_TIMEOUT_MS = 10 * 60_000;
 
 /** Returns undefined unless a restore has passed the point where it could be rolled back. */
@@ -19,7 +22,7 @@ export function readProgress(meta: Pick<Meta, "get">): RestoreProgress {
   return { state: awaited?.state ?? "none", missing: awaited?.missing ?? [], hints: awaited?.hints ?? [] };
 }
 
-/** The commands for workers whose kubelet has not reported to the restored controller. */
+/** Returns suggested commands for each worker whose kubelet has not reported to the restored controller. */
 export function formatWorkerHints(
   controller: string,
   workers: readonly { readonly name: string; readonly address: string | undefined }[],

@@ -1,4 +1,7 @@
-/** The backup on its way to a node. The operator's key has opened it, so it is staged under a key of its own, and not for long. */
+/**
+ * Receives a backup that is uploaded for a restore. It was already decrypted with the operator's key, so the node
+ * stores it encrypted with a temporary key and only for a short time.
+ */
 import { createHash, type Hash } from "node:crypto";
 import { unpackBackup } from "../../lib/archive/archive.ts";
 import type { Reader } from "../../lib/archive/judge.ts";
@@ -12,23 +15,23 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { givenArchive } from "./datastore/first-boot.ts";
 import { ACCEPTED, cipherAt, KEY_BYTES, readStaged, UPLOADING } from "./datastore/staged.ts";
 
-/** Time to read a plan and to switch off what it names. */
-const KEPT_MS = 30 * 60_000;
-/** The running datastore may be on the same filesystem. */
+/** An upload is kept long enough for the operator to read the plan and power off the controllers it names. */
+const UPLOAD_TTL_MS = 30 * 60_000;
+/** This much space stays free, because the running datastore may be on the same filesystem. */
 const RESERVE_BYTES = 256 * 1024 * 1024;
 
 export interface Upload {
-  /** At offset 0 it begins again. Returns how much there is now. */
+  /** Appends a chunk and returns the total number of bytes received. An offset of 0 starts a new upload. */
   add(offset: number, chunk: Uint8Array): Promise<Result<number, AppError>>;
   whole(sha256: string): Result<Uploaded, AppError>;
 }
 
 export interface Uploaded {
   readonly key: string;
-  /** Validates it. A good result is remembered, because a restore is planned twice. */
+  /** Validates the backup. A successful result is cached, because a restore is planned twice. */
   unpack(reader: Reader): Promise<Result<Backup, AppError>>;
   read(range: ByteRange): ByteStream;
-  /** Moves the file to `ACCEPTED`. From then on the restore has to remove it. */
+  /** Moves the file to `RESTORE_ACCEPTED_PATH`. From then on the restore is responsible for deleting it. */
   accept(): Promise<Result<void, AppError>>;
 }
 
@@ -39,7 +42,7 @@ interface Received {
   unpacked?: Backup;
 }
 
-const notHere = () =>
+const uploadMissingFailure = () =>
   fail("upload", "the node does not have this backup: it has forgotten it, or was sent another since", {
     hint: "run the command again",
   });
@@ -48,13 +51,13 @@ export function newUpload({ files, large, random }: Host): Upload {
   let current: Received | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let last: Promise<unknown> = Promise.resolve();
-  /** Changes to the file are made one at a time. */
+  /** Serializes all changes to the upload file. */
   const queued = <T>(work: () => Promise<T>): Promise<T> => {
     const result = last.then(work);
     last = result.catch(() => undefined);
     return result;
   };
-  const forget = (): Promise<Result<void, AppError>> => {
+  const discardUpload = (): Promise<Result<void, AppError>> => {
     current = undefined;
     clearTimeout(timer);
     return files.remove(UPLOADING);
@@ -78,9 +81,9 @@ export function newUpload({ files, large, random }: Host): Upload {
 
   async function add(offset: number, chunk: Uint8Array): Promise<Result<number, AppError>> {
     if (offset === 0) {
-      const forgotten = await forget();
-      const made = forgotten.ok ? await files.mkdir(RESTORE_UPLOADS, { mode: 0o700 }) : forgotten;
-      if (!made.ok) return made;
+      const discarded = await discardUpload();
+      const created = discarded.ok ? await files.mkdir(RESTORE_UPLOADS, { mode: 0o700 }) : discarded;
+      if (!created.ok) return created;
       current = { key: Buffer.from(random.bytes(KEY_BYTES)).toString("hex"), hash: createHash("sha256"), sizeBytes: 0 };
     }
     const received = current;
@@ -89,18 +92,18 @@ export function newUpload({ files, large, random }: Host): Upload {
     }
     const written = await write(received, chunk);
     if (!written.ok) {
-      await forget();
+      await discardUpload();
       return written;
     }
     received.hash.update(chunk);
     received.sizeBytes += chunk.length;
     delete received.unpacked;
     clearTimeout(timer);
-    timer = setTimeout(() => void queued(forget), KEPT_MS).unref();
+    timer = setTimeout(() => void queued(discardUpload), UPLOAD_TTL_MS).unref();
     return ok(received.sizeBytes);
   }
 
-  function uploadedOf(received: Received): Uploaded {
+  function toUploadedBackup(received: Received): Uploaded {
     const { key, sizeBytes } = received;
     const isCurrent = (): boolean => current === received && received.sizeBytes === sizeBytes;
     const read = (range: ByteRange): ByteStream => readStaged(files, UPLOADING, { ...range, key });
@@ -110,15 +113,15 @@ export function newUpload({ files, large, random }: Host): Upload {
       async unpack(reader) {
         if (received.unpacked !== undefined) return ok(received.unpacked);
         const unpacked = await unpackBackup(read({ offset: 0, sizeBytes }), reader);
-        if (!isCurrent()) return notHere();
+        if (!isCurrent()) return uploadMissingFailure();
         if (unpacked.ok) received.unpacked = unpacked.value;
         return unpacked;
       },
       accept: () =>
         queued(async () => {
-          if (!isCurrent()) return notHere();
+          if (!isCurrent()) return uploadMissingFailure();
           const moved = await files.rename(UPLOADING, ACCEPTED);
-          await forget();
+          await discardUpload();
           return moved;
         }),
     };
@@ -126,13 +129,17 @@ export function newUpload({ files, large, random }: Host): Upload {
 
   return {
     add: (offset, chunk) => queued(() => add(offset, chunk)),
-    whole: (sha256) => (current?.hash.copy().digest("hex") === sha256 ? ok(uploadedOf(current)) : notHere()),
+    whole: (sha256) =>
+      current?.hash.copy().digest("hex") === sha256 ? ok(toUploadedBackup(current)) : uploadMissingFailure(),
   };
 }
 
-/** At the daemon's start: removes the uploads whose key is lost. A first boot keeps the key of its own in a file in memory. */
+/**
+ * Runs at daemon startup and removes uploads whose key was lost. An upload for a first boot is kept if its key is still
+ * in the file in RAM.
+ */
 export async function removeLostUploads({ files }: Host, paths: Pick<Paths, "stateDir" | "runDir">): Promise<void> {
   await files.remove(UPLOADING);
-  const given = await files.stat(givenArchive(paths));
-  if (given.ok && given.value === null) await files.remove(ACCEPTED);
+  const archiveInfo = await files.stat(givenArchive(paths));
+  if (archiveInfo.ok && archiveInfo.value === null) await files.remove(ACCEPTED);
 }

@@ -40,8 +40,11 @@ const pod = (name: string, owner: string | undefined, nodeName: string, status: 
   status,
 });
 
-/** The new machine n1 and the worker w1, with everything running. The API server sends one object a page. */
-function restored(notRunning: readonly string[] = []) {
+/**
+ * Creates a restored cluster with the new machine n1 and the worker w1, and everything running. The fake API server
+ * returns one object per page.
+ */
+function setUpRestoredCluster(notRunning: readonly string[] = []) {
   const lists: Record<string, object[]> = {
     nodes: [node("n1"), node("w1")],
     leases: [lease("n1"), lease("w1")],
@@ -93,8 +96,8 @@ function restored(notRunning: readonly string[] = []) {
   return { host, lists, balancer, watch, after, events: () => state.events.last().map(({ kind }) => kind) };
 }
 
-test("the node is degraded until the workload has run for ten seconds, and later failures are not the restore's", async () => {
-  const { lists, watch, after, events } = restored();
+test("keeps the node degraded until the workloads have run for ten seconds, and ignores later failures", async () => {
+  const { lists, watch, after, events } = setUpRestoredCluster();
   expect(watch.troubles()).toMatchObject([{ name: "restore" }]);
   expect([(await after(0)).state, (await after(9)).state, (await after(1)).state]).toEqual([
     "waiting",
@@ -106,8 +109,8 @@ test("the node is degraded until the workload has run for ten seconds, and later
   expect([watch.troubles(), events()]).toEqual([[], ["restore-finished"]]);
 });
 
-test("a worker that is Ready only in the backup is missing; after ten minutes an event and status give the commands", async () => {
-  const { lists, watch, after, events } = restored();
+test("reports a worker that is Ready only in the backup as missing, and suggests commands after ten minutes", async () => {
+  const { lists, watch, after, events } = setUpRestoredCluster();
   lists["leases"] = [lease("n1"), lease("w1", BEFORE)];
   expect(await after(599)).toMatchObject({
     state: "waiting",
@@ -132,14 +135,14 @@ test.each([
   ["is on a former controller", [pod("a", "ReplicaSet web-1", "c2")], " (Node c2 has not reported)"],
   ["crashes", [pod("a", "ReplicaSet web-1", "w1", CRASHING)], " (CrashLoopBackOff)"],
   ["was deleted and not replaced yet", [], ""],
-])("a Deployment whose pod %s is missing", async (_, pods, why) => {
-  const { lists, after } = restored();
+])("a Deployment whose pod %s is missing", async (_, pods, reasonSuffix) => {
+  const { lists, after } = setUpRestoredCluster();
   lists["pods"]?.splice(2, 1, ...pods);
-  expect((await after(0)).missing).toEqual([`Deployment apps/web: 0 of 1 pods ready${why}`]);
+  expect((await after(0)).missing).toEqual([`Deployment apps/web: 0 of 1 pods ready${reasonSuffix}`]);
 });
 
-test("a pod without an owner and this node's balancer count; Jobs, ended pods and much later pods do not", async () => {
-  const { lists, balancer, after } = restored();
+test("waits for pods without an owner and the node's load balancer, but not for Jobs, finished pods or much newer pods", async () => {
+  const { lists, balancer, after } = setUpRestoredCluster();
   balancer.isDown = true;
   lists["pods"]?.push(
     pod("bare", undefined, "w1", CRASHING),
@@ -153,25 +156,25 @@ test("a pod without an owner and this node's balancer count; Jobs, ended pods an
   ]);
 });
 
-test("what was down when the backup was made is recorded, and not waited for", async () => {
+test("does not wait for anything that was already down at backup time", async () => {
   const breakSome = (lists: Record<string, object[]>): void => {
     lists["leases"] = [lease("n1"), lease("w1", BEFORE)];
     lists["pods"]?.splice(2, 1, pod("a", "ReplicaSet web-1", "n1", CRASHING));
   };
-  const source = restored();
+  const source = setUpRestoredCluster();
   breakSome(source.lists);
   const { notRunning } = await readClusterFacts(source.host);
   expect(notRunning).toEqual(["Node w1", "Deployment apps/web"]);
-  const { lists, after } = restored(notRunning);
+  const { lists, after } = setUpRestoredCluster(notRunning);
   breakSome(lists);
   expect((await after(0)).missing).toEqual([]);
 });
 
-test("a workload that had some of its pods when the backup was made needs one of them again", async () => {
+test("waits for one pod of a workload that was only partly ready at backup time", async () => {
   const replicasets = [{ metadata: metadata("web-1", "Deployment web"), spec: { replicas: 3 } }];
-  const source = restored();
+  const source = setUpRestoredCluster();
   source.lists["replicasets"] = replicasets;
-  const { lists, after } = restored((await readClusterFacts(source.host)).notRunning);
+  const { lists, after } = setUpRestoredCluster((await readClusterFacts(source.host)).notRunning);
   lists["replicasets"] = replicasets;
   expect((await after(0)).missing).toEqual([]);
   lists["pods"]?.pop();

@@ -1,4 +1,7 @@
-/** After a restore: keeps the node degraded until the backup's Nodes and workloads run again, and reports what is missing. */
+/**
+ * After a restore, keeps the node degraded until the backup's Nodes and workloads are running again, and reports what
+ * is missing.
+ */
 import type { RestoreProgress } from "../../api/restore.ts";
 import { findMissing } from "../../k0s/workload/missing.ts";
 import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
@@ -8,9 +11,9 @@ import type { Trouble } from "../node/trouble.ts";
 import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface RestoreWatch extends Omit<WatchPorts<"meta" | "baseline">, "memoryPath"> {
-  /** Absent on a controller that runs no pods. */
+  /** Returns this node's Node, or undefined on a controller that runs no pods. */
   readonly node: () => { readonly name: string } | undefined;
-  /** Polls this node's load balancer at once, and returns whether it reaches no controller. */
+  /** Polls this node's load balancer immediately and returns true if it reaches no controller. */
   readonly isBalancerDown: () => Promise<boolean>;
 }
 
@@ -18,33 +21,36 @@ type Findings = Pick<RestoreProgress, "missing" | "hints">;
 
 const WAITING_POLL_MS = 3_000;
 const POLL_MS = 60_000;
-/** A kubelet renews its lease a moment before it corrects the statuses of its pods. */
+/**
+ * The workloads must stay healthy this long, because a kubelet renews its lease shortly before it corrects its pods'
+ * statuses.
+ */
 const STABLE_MS = 10_000;
 const MAX_LISTED = 20;
 const MAX_HINTED_WORKERS = 3;
 
-function describe({ state, missing, hints }: RestoreProgress): string {
+function formatProgress({ state, missing, hints }: RestoreProgress): string {
   if (state !== "overdue") return ["waiting for the restored workload to run", ...missing].join("; ");
   const summary = `the workload is not running ${WORKLOAD_TIMEOUT_MS / 60_000} minutes after the restore`;
   return [summary, ...missing, ...hints].join("; ");
 }
 
-export function restoreWatcher(watch: RestoreWatch): Watcher & { readonly troubles: () => readonly Trouble[] } {
-  const { host, state } = watch;
+export function restoreWatcher(ports: RestoreWatch): Watcher & { readonly troubles: () => readonly Trouble[] } {
+  const { host, state } = ports;
   let runningSinceMs: number | undefined;
 
   async function inspect({ sinceMs, notRunning }: AwaitedWorkload, untilMs: number): Promise<Findings> {
-    const balancer = (await watch.isBalancerDown()) ? ["this node's load balancer reaches no controller"] : [];
+    const balancer = (await ports.isBalancerDown()) ? ["this node's load balancer reaches no controller"] : [];
     const snapshot = await readClusterSnapshot(host);
     if (!snapshot.ok) return { missing: [`the Kubernetes API: ${snapshot.error.message}`], hints: [] };
-    const name = watch.node()?.name;
+    const name = ports.node()?.name;
     const isNewMachine = readRestored(state.meta)?.firstBoot !== undefined;
     const ownNode = name === undefined ? undefined : { name, isNewMachine };
     const found = findMissing(snapshot.value, { sinceMs, untilMs, ignored: notRunning, ownNode });
-    const more = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`] : [];
+    const overflow = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`] : [];
     const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
     return {
-      missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...more],
+      missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...overflow],
       hints: formatWorkerHints(state.baseline.get()?.hostname ?? "NODE", workers.slice(0, MAX_HINTED_WORKERS)),
     };
   }
@@ -66,14 +72,14 @@ export function restoreWatcher(watch: RestoreWatch): Watcher & { readonly troubl
     if (next === awaited.state) return;
     runningSinceMs = undefined;
     tell(
-      watch,
+      ports,
       isFinished
         ? { kind: "restore-finished", severity: "info", message: "the restore is finished: the workload is running" }
-        : { kind: "restore-overdue", severity: "error", message: describe(workload) },
+        : { kind: "restore-overdue", severity: "error", message: formatProgress(workload) },
     );
   }
 
-  // A first boot runs in another process, which can't wake this watch.
+  // Poll often before the node is in service, because first boot runs in another process that cannot wake this watch.
   const isUrgent = (): boolean =>
     state.meta.get("in-service-at-ms") === undefined ||
     runningSinceMs !== undefined ||
@@ -82,9 +88,11 @@ export function restoreWatcher(watch: RestoreWatch): Watcher & { readonly troubl
   return {
     troubles() {
       const progress = readProgress(state.meta);
-      return ["none", "finished"].includes(progress.state) ? [] : [{ name: "restore", message: describe(progress) }];
+      return ["none", "finished"].includes(progress.state)
+        ? []
+        : [{ name: "restore", message: formatProgress(progress) }];
     },
-    ...watcher(watch, {
+    ...watcher(ports, {
       look,
       pollMs: () => (isUrgent() ? WAITING_POLL_MS : POLL_MS),
       isSlow: true,

@@ -5,7 +5,7 @@ import { openSample, operatorKey } from "../../test/support/sample-backup.ts";
 import { ASKING, NEW, NEXT_MINOR, OLD, TwoSlots } from "../../test/support/two-slots.ts";
 import { ASKED_FOLDER } from "../backup/model.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const ann = await operatorKey();
@@ -20,7 +20,7 @@ async function staged(release = NEXT_MINOR, kind: "sqlite" | "worker" = "sqlite"
   return { node, fake };
 }
 
-test("the backup before another minor version is named in status, and the old release takes it", async () => {
+test("backs up before a new k0s minor version, shows the backup in the status, and the old release can restore it", async () => {
   const { node } = await staged();
   await node.start("apply", FOR_ANN);
   expect([node.running, node.last()?.steps[0]]).toMatchObject([NEXT_MINOR, { id: "upgrade:backup", state: "done" }]);
@@ -34,7 +34,7 @@ test("the backup before another minor version is named in status, and the old re
   expect(await node.service().status()).not.toHaveProperty("value.backup");
 });
 
-test("without a key to encrypt it to nothing starts, but a dry run has its plan", async () => {
+test("does not start without an encryption key, but a dry run still returns its plan", async () => {
   const { node } = await staged();
   const refusal = { code: "backup", hint: expect.stringContaining("--no-backup"), cause: { code: "no-recipients" } };
   expect(await node.service().apply({ ...ASKING, isDryRun: true })).toMatchObject({
@@ -43,7 +43,7 @@ test("without a key to encrypt it to nothing starts, but a dry run has its plan"
   expect([await node.start(), node.last()?.kind]).toMatchObject([refusal, "stage"]);
 });
 
-test("when it fails nothing is started, and the release stays staged for a start without one", async () => {
+test("does not start if the backup fails, and keeps the release staged for a start without a backup", async () => {
   const { node, fake } = await staged();
   fake.refusal = "database is locked";
   await node.start("apply", FOR_ANN);
@@ -56,7 +56,7 @@ test("when it fails nothing is started, and the release stays staged for a start
 test.each([
   ["within a minor version", NEW, "sqlite"],
   ["on a worker", NEXT_MINOR, "worker"],
-] as const)("none is made %s", async (_, release, kind) => {
+] as const)("creates no backup %s", async (_, release, kind) => {
   const { node } = await staged(release, kind);
   await node.start("apply", FOR_ANN);
   expect([node.running, node.host.paths(ASKED_FOLDER)]).toEqual([release, []]);

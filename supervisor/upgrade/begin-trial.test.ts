@@ -7,7 +7,7 @@ const CHART = {
   status: { releaseName: "web", namespace: "apps", version: "1.0.0", revision: 1 },
 };
 
-test("the restart cut off helm in the middle of an add-on's upgrade, which holds up every later one", async () => {
+test("waits for a running Helm add-on upgrade to finish before rebooting", async () => {
   const node = new TwoSlots({ leastSleepMs: 10_000 });
   await node.stage(NEW);
   const k0s = node.host.programs.get("k0s");

@@ -1,4 +1,7 @@
-/** The old release's share of an upgrade or a rollback: backup, snapshot, record, one boot of the other slot. */
+/**
+ * Implements the old release's part of an upgrade or rollback: it takes a backup and a snapshot, records the trial and
+ * boots the other slot once.
+ */
 import { bootState } from "../../boot/run-bootstate.ts";
 import { judgeRelease } from "../../lib/bundle/judge.ts";
 import type { TrialBody } from "../../api/upgrade.ts";
@@ -18,11 +21,11 @@ import { busy, datastoreK0sOf, type NodeSlots, readNodeSlots } from "./standing.
 import { ALL_STEPS, STEPS } from "./steps.ts";
 import { comeBack } from "./way-back.ts";
 
-/** The answer leaves first. */
-const ANSWER_FIRST_MS = 1_000;
-const AGAIN_MS = 10_000;
+/** The reboot is delayed this long so that the API response reaches the client first. */
+const RESPONSE_GRACE_MS = 1_000;
+const RETRY_MS = 10_000;
 
-type Course = Pick<Trial, "isRollback" | "from" | "to" | "settleMs">;
+type TrialParameters = Pick<Trial, "isRollback" | "from" | "to" | "settleMs">;
 
 export async function beginTrial(
   ports: UpgradePorts,
@@ -31,33 +34,37 @@ export async function beginTrial(
 ): Promise<Started> {
   const node = await readNodeSlots(ports);
   if (!node.ok) return node;
-  const sides = sidesOf(node.value, isRollback);
+  const sides = selectTrialSlots(node.value, isRollback);
   if (!sides.ok) return sides;
   const { from, to } = sides.value;
-  const holds = await checkSlotHolds(ports, to.slot, to.release);
-  if (!holds.ok) return holds;
+  const slotCheck = await checkSlotHolds(ports, to.slot, to.release);
+  if (!slotCheck.ok) return slotCheck;
   const plan = planUpgrade({ document: node.value.document, from: from.release, to: to.release });
-  // Before the backup is looked at: cctl makes its key only when the operator has agreed to the plan.
+  // Return a dry run before checking the backup, because cctl creates its backup key only after the operator has
+  // confirmed the plan.
   if (request.isDryRun) return ok({ plan, ended: Promise.resolve() });
   const isBackedUp = plan.backupFolder !== undefined && request.skipBackup !== true;
   const ready = isBackedUp ? await checkBackup(ports, request) : ok(undefined);
   if (!ready.ok) return ready;
   const run = beginRun(ports, "upgrade", request.requester, isBackedUp ? [STEPS.backup, ...ALL_STEPS] : ALL_STEPS);
   if (!run.ok) return busy(run.error);
-  const course = { isRollback, from, to, settleMs: (request.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 };
-  const go = async (): Promise<void> => {
+  const parameters = { isRollback, from, to, settleMs: (request.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 };
+  const execute = async (): Promise<void> => {
     const backUp = () => backUpFirst(ports, node.value, request, run.value);
     const releases = isBackedUp ? await run.value.step(STEPS.backup, backUp) : ok(node.value.releases);
-    if (!releases.ok) return failed(run.value, releases.error);
-    return leave(ports, { ...node.value, releases: releases.value }, course, run.value);
+    if (!releases.ok) return failOperation(run.value, releases.error);
+    return rebootIntoTrial(ports, { ...node.value, releases: releases.value }, parameters, run.value);
   };
-  return ok({ plan, operation: run.value.id, ended: go() });
+  return ok({ plan, operation: run.value.id, ended: execute() });
 }
 
-const failed = (run: Run, error: AppError): void =>
+const failOperation = (run: Run, error: AppError): void =>
   run.fail(formatError(error), { kind: "upgrade-failed", severity: "error", message: error.message });
 
-function sidesOf(node: NodeSlots, isRollback: boolean): Result<{ readonly from: Side; readonly to: Side }, AppError> {
+function selectTrialSlots(
+  node: NodeSlots,
+  isRollback: boolean,
+): Result<{ readonly from: Side; readonly to: Side }, AppError> {
   const { releases, other } = node;
   const running = releases.slots[releases.good];
   if (running === undefined || other.release === undefined || releases.isStaged === isRollback) {
@@ -67,49 +74,58 @@ function sidesOf(node: NodeSlots, isRollback: boolean): Result<{ readonly from: 
         })
       : fail("not-staged", "no release is staged", { hint: "cctl upgrade NODE FILE" });
   }
-  // Consent was given when it was staged, or is the rollback itself; what no consent changes is asked again.
+  // Consent was given at staging, or is implied by the rollback. Only the checks that no consent can override are
+  // repeated.
   const consent = { kubernetes: true, allowDowngrade: true };
-  const fits = judgeRelease({
+  const compatible = judgeRelease({
     running,
     offered: other.release,
     datastoreK0s: datastoreK0sOf(node),
     failed: [],
     consent,
   });
-  if (!fits.ok) return fits;
+  if (!compatible.ok) return compatible;
   return ok({ from: { slot: releases.good, release: running }, to: { slot: other.slot, release: other.release } });
 }
 
-async function leave(ports: UpgradePorts, node: NodeSlots, course: Course, run: Run): Promise<void> {
+async function rebootIntoTrial(
+  ports: UpgradePorts,
+  node: NodeSlots,
+  parameters: TrialParameters,
+  run: Run,
+): Promise<void> {
   const { host, state, boot } = ports;
-  const answeredAtMs = host.clock.monotonicMs() + ANSWER_FIRST_MS;
+  const rebootAtMs = host.clock.monotonicMs() + RESPONSE_GRACE_MS;
   const recorded = await run.step(STEPS.snapshot, async () => {
     if (node.document.role !== "worker") await waitForHelm({ host, report: run.report });
-    return record(ports, node, course, run.id);
+    return recordTrial(ports, node, parameters, run.id);
   });
-  if (!recorded.ok) return failed(run, recorded.error);
-  const { slot, release } = course.to;
+  if (!recorded.ok) return failOperation(run, recorded.error);
+  const { slot, release } = parameters.to;
   const armed = await run.step(STEPS.arm, () => bootState(host, boot, { kind: "set-primary", slot }));
   if (armed.ok) {
     const message = `restarting into release ${release.version}, on trial`;
     run.onStep(STEPS.reboot, "running");
     run.report(message);
     state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-trial", severity: "info", message });
-    await host.clock.sleep(Math.max(0, answeredAtMs - host.clock.monotonicMs()));
+    await host.clock.sleep(Math.max(0, rebootAtMs - host.clock.monotonicMs()));
   }
-  const left = armed.ok ? await tool(host, ["systemctl", "--no-block", "reboot"]) : armed;
-  if (left.ok) return;
-  const trial = { ...recorded.value, verdict: { reason: left.error.message, isBlameless: true } };
+  const rebooted = armed.ok ? await tool(host, ["systemctl", "--no-block", "reboot"]) : armed;
+  if (rebooted.ok) return;
+  const trial = { ...recorded.value, verdict: { reason: rebooted.error.message, isBlameless: true } };
   writeTrial(state, trial);
-  // The slot may be armed, and nobody else would end the operation.
-  while (!(await comeBack(ports, trial)).ok) await host.clock.sleep(AGAIN_MS);
+  // Keep retrying the rollback, because the slot may be armed and nothing else would end the operation.
+  while (!(await comeBack(ports, trial)).ok) await host.clock.sleep(RETRY_MS);
 }
 
-/** The flag before the record, and both before the slot is armed: a slot that boots on trial is always watched. */
-async function record(
+/**
+ * Writes the trial flag and then the trial record, both before the slot is armed, so that a trial boot is always
+ * supervised.
+ */
+async function recordTrial(
   ports: UpgradePorts,
   node: NodeSlots,
-  course: Course,
+  parameters: TrialParameters,
   operation: string,
 ): Promise<Result<Trial, AppError>> {
   const { host, paths, state } = ports;
@@ -119,11 +135,11 @@ async function record(
   const before = { ground: ground.value, cluster: await recordCluster(ports, document) };
   const snapshot = await takeSnapshot(ports, node);
   if (!snapshot.ok) return snapshot;
-  const flagged = await host.files.write(trialFlag(paths.stateDir, course.to.slot), "", { mode: 0o600 });
+  const flagged = await host.files.write(trialFlag(paths.stateDir, parameters.to.slot), "", { mode: 0o600 });
   if (!flagged.ok) return flagged;
-  const converts = convertedBy(document, course.from.release, course.to.release);
+  const converts = convertedBy(document, parameters.from.release, parameters.to.release);
   const trial: Trial = {
-    ...course,
+    ...parameters,
     operation,
     askedIn: state.bootId,
     before,

@@ -1,4 +1,4 @@
-/** A SQLite datastore, copied while k0s is down, before a k0s of the next minor version opens it. */
+/** Copies a SQLite datastore while k0s is stopped, before the next k0s minor version opens it. */
 import { K0S_DATA } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -6,43 +6,49 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 
 const DATASTORE = `${K0S_DATA}/db`;
-/** Beside it, so that going back is two renames. Named by the operation: no later trial takes it for its own. */
-const copyOf = (operation: string): string => `${DATASTORE}.before-${operation}`;
+/**
+ * The copy is next to the datastore, so a rollback is two renames. Its name includes the operation ID, so a later trial
+ * never mistakes it for its own.
+ */
+const coldCopyPath = (operation: string): string => `${DATASTORE}.before-${operation}`;
 export const SET_ASIDE = `${DATASTORE}.failed-trial`;
-const DRAFT = `${DATASTORE}.copying`;
+const PARTIAL_COPY = `${DATASTORE}.copying`;
 
-/** One that is there is from before the newer k0s ran, and stays. */
+/** An existing copy is kept, because it was made before the newer k0s ran. */
 export async function makeColdCopy(host: Host, operation: string): Promise<Result<void, AppError>> {
-  const made = await host.files.stat(copyOf(operation));
-  if (!made.ok) return made;
-  if (made.value !== null) return ok(undefined);
-  const emptied = await host.files.remove(DRAFT, { recursive: true });
+  const existing = await host.files.stat(coldCopyPath(operation));
+  if (!existing.ok) return existing;
+  if (existing.value !== null) return ok(undefined);
+  const emptied = await host.files.remove(PARTIAL_COPY, { recursive: true });
   if (!emptied.ok) return emptied;
   for (const argv of [
-    ["cp", "-a", DATASTORE, DRAFT],
-    ["sync", "--file-system", DRAFT],
+    ["cp", "-a", DATASTORE, PARTIAL_COPY],
+    ["sync", "--file-system", PARTIAL_COPY],
   ]) {
     const done = await tool(host, argv, { timeoutMs: 30 * minuteMs });
     if (done.ok) continue;
-    await host.files.remove(DRAFT, { recursive: true });
+    await host.files.remove(PARTIAL_COPY, { recursive: true });
     return done;
   }
-  return host.files.rename(DRAFT, copyOf(operation));
+  return host.files.rename(PARTIAL_COPY, coldCopyPath(operation));
 }
 
 export const dropColdCopy = (host: Host, operation: string): Promise<Result<void, AppError>> =>
-  host.files.remove(copyOf(operation), { recursive: true });
+  host.files.remove(coldCopyPath(operation), { recursive: true });
 
-/** What the newer k0s made of it is set aside, not removed. May be run again after a cut at any point. */
+/**
+ * Puts the copy back in place. The datastore that the newer k0s changed is set aside rather than deleted. This is safe
+ * to run again after an interruption at any point.
+ */
 export async function returnToColdCopy({ files }: Host, operation: string): Promise<Result<void, AppError>> {
-  const [copy, datastore] = [await files.stat(copyOf(operation)), await files.stat(DATASTORE)];
+  const [copy, datastore] = [await files.stat(coldCopyPath(operation)), await files.stat(DATASTORE)];
   if (!copy.ok) return copy;
   if (!datastore.ok) return datastore;
-  if (copy.value === null) return files.remove(DRAFT, { recursive: true });
+  if (copy.value === null) return files.remove(PARTIAL_COPY, { recursive: true });
   if (datastore.value !== null) {
     const emptied = await files.remove(SET_ASIDE, { recursive: true });
     const aside = emptied.ok ? await files.rename(DATASTORE, SET_ASIDE) : emptied;
     if (!aside.ok) return aside;
   }
-  return files.rename(copyOf(operation), DATASTORE);
+  return files.rename(coldCopyPath(operation), DATASTORE);
 }

@@ -4,7 +4,7 @@ import { getAt } from "../../config/path.ts";
 import { readExamples } from "../../test/support/examples.ts";
 import { documentRefusals } from "./document-lint.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const SECRET = "hunter2-hunter2";
@@ -19,17 +19,17 @@ disks:
     mountPoint: /srv/data
 `;
 
-/** Today's, with another schema for one field, or without it. */
+/** Returns the current document schema with one field replaced or removed. */
 function schemaWith(path: readonly string[], field: object | undefined) {
   const schema = structuredClone(bareDocumentSchema());
-  const way = path.flatMap((key) => (key === "[]" ? ["items"] : ["properties", key]));
-  const parent = getAt(schema, way.slice(0, -1)) as Record<string, unknown>;
-  if (field === undefined) delete parent[way.at(-1) ?? ""];
-  else parent[way.at(-1) ?? ""] = field;
+  const schemaPath = path.flatMap((key) => (key === "[]" ? ["items"] : ["properties", key]));
+  const parent = getAt(schema, schemaPath.slice(0, -1)) as Record<string, unknown>;
+  if (field === undefined) delete parent[schemaPath.at(-1) ?? ""];
+  else parent[schemaPath.at(-1) ?? ""] = field;
   return schema;
 }
 
-test("every example passes under its own release's schema, as a bundle carries it", () => {
+test("every example is valid under this release's schema as a bundle carries it", () => {
   const schema = JSON.parse(JSON.stringify(bareDocumentSchema())) as Record<string, unknown>;
   expect(readExamples().flatMap(({ text }) => documentRefusals(text, schema))).toEqual([]);
 });
@@ -40,17 +40,17 @@ test.each([
   [["role"], { type: "string", enum: ["single", "controller"] }, "role (line 1): invalid option"],
   [["join", "token"], { type: "string", pattern: "^H4sI" }, "join.token (line 5): invalid string"],
   [["join", "token"], { type: "number" }, "join.token (line 5): invalid input"],
-])("%j as %j: field and line are named, and no value", (path, field, words) => {
+])("reports field %j and its line, but not its value, under schema %j", (path, field, expectedMessage) => {
   const refusals = documentRefusals(DOCUMENT, schemaWith(path, field));
-  expect(refusals).toEqual([expect.stringContaining(words)]);
+  expect(refusals).toEqual([expect.stringContaining(expectedMessage)]);
   expect(refusals.join()).not.toContain(SECRET);
 });
 
-test("a field that is newly required is named", () => {
+test("reports a newly required field", () => {
   const schema = { type: "object", properties: { site: { type: "string" } }, required: ["site"] };
   expect(documentRefusals(DOCUMENT, schema)).toEqual([expect.stringMatching(/^site\b.*expected string/)]);
 });
 
-test("a schema with words that this release does not know threw, and no upgrade led to it", () => {
+test("reports nothing for a schema with keywords that this release cannot handle", () => {
   expect(documentRefusals(DOCUMENT, { type: "object", properties: { node: { $ref: "elsewhere.json" } } })).toEqual([]);
 });

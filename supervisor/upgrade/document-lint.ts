@@ -1,4 +1,4 @@
-/** What a release's schema would refuse of the document that the node runs. */
+/** Finds the parts of the node's running document that another release's schema would reject. */
 import { z } from "zod";
 import { bareDocumentSchema } from "../../config/json-schema.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
@@ -7,7 +7,10 @@ import { shownPath } from "../../config/shown-key.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
-/** A later release may write what this one's zod can't read. Its trial judges the document then. */
+/**
+ * A later release may use schema features that this release's zod cannot read. In that case anything is accepted here,
+ * and the trial boot validates the document.
+ */
 function readSchema(schema: JsonSchema): z.ZodType {
   try {
     return z.fromJSONSchema(schema);
@@ -16,32 +19,34 @@ function readSchema(schema: JsonSchema): z.ZodType {
   }
 }
 
-/** By path, what is wrong there. zod's sentences never repeat the value. */
-function refusedBy(schema: JsonSchema, raw: unknown): ReadonlyMap<string, string> {
+/**
+ * Returns the error messages keyed by field path. zod's messages never include the value, so they cannot leak a secret.
+ */
+function findSchemaErrors(schema: JsonSchema, raw: unknown): ReadonlyMap<string, string> {
   const issues = readSchema(schema).safeParse(raw).error?.issues ?? [];
-  const at = (path: readonly PropertyKey[]): string => formatPath(shownPath(path as Path));
+  const formatIssuePath = (path: readonly PropertyKey[]): string => formatPath(shownPath(path as Path));
   return new Map(
     issues.flatMap((issue): [string, string][] =>
       issue.code === "unrecognized_keys"
-        ? issue.keys.map((key) => [at([...issue.path, key]), "it knows no such field"])
-        : [[at(issue.path), issue.message.charAt(0).toLowerCase() + issue.message.slice(1)]],
+        ? issue.keys.map((key) => [formatIssuePath([...issue.path, key]), "it knows no such field"])
+        : [[formatIssuePath(issue.path), issue.message.charAt(0).toLowerCase() + issue.message.slice(1)]],
     ),
   );
 }
 
 /**
- * One line for each field. A schema is stricter than the program, which also reads empty entries and other spellings: so what
- * the running release's own schema refuses as well does not count.
+ * Returns one line for each rejected field. A JSON schema is stricter than the parser, which also accepts empty entries
+ * and alternative spellings, so errors that the running release's own schema also reports are ignored.
  */
 export function documentRefusals(text: string, schema: JsonSchema): readonly string[] {
   const { raw, positionOf } = parseDocument(text, { nowMs: ANY_TIME });
-  const refused = refusedBy(schema, raw);
-  if (refused.size === 0) return [];
-  const today = refusedBy(bareDocumentSchema(), raw);
-  return [...refused]
-    .filter(([path]) => !today.has(path))
-    .map(([path, why]) => {
+  const errors = findSchemaErrors(schema, raw);
+  if (errors.size === 0) return [];
+  const currentErrors = findSchemaErrors(bareDocumentSchema(), raw);
+  return [...errors]
+    .filter(([path]) => !currentErrors.has(path))
+    .map(([path, message]) => {
       const line = positionOf(path)?.line;
-      return `${path}${line === undefined ? "" : ` (line ${line})`}: ${why}`;
+      return `${path}${line === undefined ? "" : ` (line ${line})`}: ${message}`;
     });
 }

@@ -1,4 +1,4 @@
-/** Against a server on loopback, through the real HTTP client. */
+/** Tests bundle downloads against a server on loopback, using the real HTTP client. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
@@ -9,7 +9,7 @@ import { bundleOf } from "../../test/support/two-slots-tools.ts";
 import { ASKING, NEW, OLD, TwoSlots } from "../../test/support/two-slots.ts";
 import { INBOX } from "./inbox.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const noise = (seed: string, outputLength: number): Buffer =>
@@ -20,12 +20,12 @@ const bundleWith = (own: Buffer): Buffer =>
 const BUNDLE = bundleWith(noise("own", 100_000));
 const SECRET = "s3cret";
 
-interface Serving {
+interface ServerBehavior {
   readonly file?: Buffer;
-  /** The file that the list is of; null: there is no list. */
+  /** The file that the served chunk list describes, or null if no list is served. */
   readonly listed?: Buffer | null;
   readonly hasRanges?: boolean;
-  /** The bytes of each answer, after which it ends early or its connection breaks. */
+  /** Limits each response to this many bytes, after which it ends early or its connection breaks. */
   readonly most?: { readonly bytes: number; readonly how: "ends" | "breaks" };
   readonly status?: number;
   readonly inbox?: Buffer;
@@ -36,35 +36,36 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-async function fetched(serving: Serving, path = "/b.raucb") {
-  const { file = BUNDLE, listed = file, hasRanges = true, most, status } = serving;
+async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
+  const { file = BUNDLE, listed = file, hasRanges = true, most, status } = behavior;
   let sentBytes = 0;
   let broken: ServerResponse | undefined;
-  const answer = ({ url = "", headers }: IncomingMessage, response: ServerResponse) => {
+  const respond = ({ url = "", headers }: IncomingMessage, response: ServerResponse) => {
     if (url.startsWith("/moved")) return response.writeHead(302, { location: url.slice("/moved".length) }).end();
     if (status !== undefined || !url.endsWith(SECRET)) return response.writeHead(status ?? 403).end("no");
     if (url.includes(".pieces"))
       return listed === null ? response.writeHead(404).end() : response.end(JSON.stringify(cutPieces(listed, true)));
     const [from = 0, last = Infinity] = hasRanges ? (headers.range?.match(/\d+/g)?.map(Number) ?? []) : [];
     if (hasRanges && from >= file.length) return response.writeHead(416).end();
-    const asked = file.subarray(from, Math.min(last + 1, file.length));
-    const sent = asked.subarray(0, most?.bytes);
+    const requested = file.subarray(from, Math.min(last + 1, file.length));
+    const sent = requested.subarray(0, most?.bytes);
     sentBytes += sent.length;
-    const promised = most?.how === "breaks" ? asked : sent;
+    const promised = most?.how === "breaks" ? requested : sent;
     response.writeHead(hasRanges ? 206 : 200, { "content-length": promised.length });
     return promised.length === sent.length ? response.end(sent) : (broken = response).write(sent);
   };
-  const server = createServer((request, response) => void answer(request, response));
+  const server = createServer((request, response) => void respond(request, response));
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const node = new TwoSlots();
   node.host.setHttp(realHttp);
-  // Only when the node writes: Bun drops what it had not handed over when a connection broke.
+  // Break the connection only when the node writes, because Bun drops data it has not yet delivered when a connection
+  // breaks.
   node.onCall = () => void broken?.socket?.end();
   node.running = { ...OLD, hashOffsetBytes: SHARED.length };
   node.show();
   node.host.put(node.disks.device("root", "A"), SHARED);
-  if (serving.inbox !== undefined) node.host.put(INBOX, serving.inbox);
+  if (behavior.inbox !== undefined) node.host.put(INBOX, behavior.inbox);
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}?token=${SECRET}`;
   const started = await node.service().stage({ ...ASKING, url });
   if (started.ok) await started.value.ended;
@@ -73,45 +74,42 @@ async function fetched(serving: Serving, path = "/b.raucb") {
   return { end: node.last()?.failureReason ?? node.last()?.phase, isThere, sentBytes };
 }
 
-test("only what the running slot lacks is fetched, also behind a redirect", async () => {
+test("downloads only the chunks that the running slot lacks, even through a redirect", async () => {
   for (const path of ["/b.raucb", "/moved/b.raucb"]) {
-    const { sentBytes, ...rest } = await fetched({}, path);
+    const { sentBytes, ...rest } = await stageFromServer({}, path);
     expect([rest, sentBytes < BUNDLE.length / 3]).toEqual([{ end: "succeeded", isThere: true }, true]);
   }
 });
 
 const OTHER = bundleWith(noise("other", 100_000));
 
-test.each<[string, Serving]>([
+test.each<[string, ServerBehavior]>([
   ["a server without ranges", { hasRanges: false }],
-  ["no list of pieces, and a longer file in the inbox", { listed: null, inbox: Buffer.concat([OTHER, OTHER]) }],
-  ["neither ranges nor a list", { listed: null, hasRanges: false }],
+  ["a missing chunk list and a longer file in the inbox", { listed: null, inbox: Buffer.concat([OTHER, OTHER]) }],
+  ["a server with neither ranges nor a chunk list", { listed: null, hasRanges: false }],
   ["connections that break", { most: { bytes: 50_000, how: "breaks" } }],
-  ["connections that break, and no list", { listed: null, most: { bytes: 400_000, how: "breaks" } }],
-  ["a server that gave less than it was asked for left holes", { most: { bytes: 50_000, how: "ends" } }],
-  ["the list of a shorter file damaged the bundle at each try", { listed: bundleWith(noise("short", 9_000)) }],
-  [
-    "the list of a longer file was refused with 416",
-    { listed: Buffer.concat([SHARED, noise("long", 900_000), SHARED]) },
-  ],
-  ["the list of the file before staged that one again", { listed: OTHER, inbox: OTHER }],
-])("%s", async (_, serving) => {
-  expect(await fetched(serving)).toMatchObject({ end: "succeeded", isThere: true });
+  ["broken connections and a missing chunk list", { listed: null, most: { bytes: 400_000, how: "breaks" } }],
+  ["a server that sends less than requested", { most: { bytes: 50_000, how: "ends" } }],
+  ["a chunk list for a shorter file", { listed: bundleWith(noise("short", 9_000)) }],
+  ["a chunk list for a longer file", { listed: Buffer.concat([SHARED, noise("long", 900_000), SHARED]) }],
+  ["a stale chunk list that matches the file in the inbox", { listed: OTHER, inbox: OTHER }],
+])("downloads the complete bundle despite %s", async (_, behavior) => {
+  expect(await stageFromServer(behavior)).toMatchObject({ end: "succeeded", isThere: true });
 });
 
-test.each<[string, Serving, string]>([
+test.each<[string, ServerBehavior, string]>([
   ["404", { status: 404 }, "/b.raucb answers 404"],
-  ["503, again and again", { status: 503 }, "/b.raucb answers 503"],
+  ["repeated 503 responses", { status: 503 }, "/b.raucb answers 503"],
   [
-    "no ranges, and each connection breaks",
+    "a server without ranges whose connections always break",
     { hasRanges: false, most: { bytes: 9, how: "breaks" } },
     "could not be fetched",
   ],
   [
-    "an empty file staged the bundle that had come before",
+    "an empty file, instead of staging the previous bundle",
     { file: Buffer.of(), hasRanges: false, inbox: BUNDLE },
     "no bundle",
   ],
-])("%s", async (_, serving, why) => {
-  expect((await fetched(serving)).end).toContain(why);
+])("fails with a reason on %s", async (_, behavior, expectedError) => {
+  expect((await stageFromServer(behavior)).end).toContain(expectedError);
 });

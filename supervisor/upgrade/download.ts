@@ -1,4 +1,7 @@
-/** Fetches a bundle into the inbox: where `URL.pieces` lies beside it, only what the node lacks. */
+/**
+ * Downloads a bundle into the inbox. If a chunk list exists at `URL.pieces`, only the chunks that the node lacks are
+ * fetched.
+ */
 import { lengthOf, type Stretch } from "../../lib/bundle/fill.ts";
 import {
   LARGEST_BUNDLE_BYTES,
@@ -19,7 +22,7 @@ import { appendToInbox, emptyInbox, INBOX, prepareInbox } from "./inbox.ts";
 import type { UpgradePorts } from "./model.ts";
 import { readOutbound } from "../../provision/outbound/read.ts";
 
-const TOLD_EVERY_MS = 10_000;
+const REPORT_INTERVAL_MS = 10_000;
 
 interface Download {
   readonly ports: UpgradePorts;
@@ -27,9 +30,9 @@ interface Download {
   readonly report: (message: string) => void;
 }
 
-/** The code of a list of pieces that is not of the file beside it. */
-const OTHER_FILE = "other-file";
-const otherFile = () => fail(OTHER_FILE, "the list of pieces is of another file");
+/** The error code for a chunk list that does not match its bundle. */
+const CHUNK_LIST_MISMATCH = "other-file";
+const chunkListMismatch = () => fail(CHUNK_LIST_MISMATCH, "the list of pieces is of another file");
 
 export async function download(
   ports: UpgradePorts,
@@ -37,7 +40,8 @@ export async function download(
   report: (message: string) => void,
 ): Promise<Result<void, AppError>> {
   const { host } = ports;
-  // Plain HTTP will do, since the signature decides; who writes https is given a verified server all the same.
+  // Plain HTTP is allowed because the bundle's signature is what is trusted. An https URL still gets its server
+  // certificate verified.
   const pinned = url.startsWith("http:") ? { isPinned: true } : {};
   const request = {
     url,
@@ -46,48 +50,49 @@ export async function download(
     ...(await readOutbound(host)),
     ...pinned,
   };
-  const beside = new URL(url);
-  beside.pathname += ".pieces";
-  const listed = await host.http({ ...request, url: beside.href, maxBytes: MOST_PIECES_BYTES });
+  const chunkListUrl = new URL(url);
+  chunkListUrl.pathname += ".pieces";
+  const listed = await host.http({ ...request, url: chunkListUrl.href, maxBytes: MOST_PIECES_BYTES });
   const text = listed.ok && listed.value.status === 200 ? new TextDecoder().decode(listed.value.body) : "";
-  const pieces = piecesSchema.safeParse(parseJson(text)).data;
+  const chunks = piecesSchema.safeParse(parseJson(text)).data;
   const job = { ports, request, report };
-  const joined = pieces === undefined ? otherFile() : await fetchMissing(job, pieces);
-  if (joined.ok || joined.error.code !== OTHER_FILE) return joined;
+  const assembled = chunks === undefined ? chunkListMismatch() : await fetchMissing(job, chunks);
+  if (assembled.ok || assembled.error.code !== CHUNK_LIST_MISMATCH) return assembled;
   const emptied = await emptyInbox(ports);
-  const write = telling(job, "", (offset, bytes) => appendToInbox(ports, offset, bytes));
-  const got = emptied.ok ? await fetchStretch(host, request, WHOLE, write) : emptied;
-  return got.ok ? ok(undefined) : got;
+  const write = withProgressReports(job, "", (offset, bytes) => appendToInbox(ports, offset, bytes));
+  const fetchResult = emptied.ok ? await fetchStretch(host, request, WHOLE, write) : emptied;
+  return fetchResult.ok ? ok(undefined) : fetchResult;
 }
 
-async function fetchMissing(job: Download, pieces: readonly Piece[]): Promise<Result<void, AppError>> {
+async function fetchMissing(job: Download, chunks: readonly Piece[]): Promise<Result<void, AppError>> {
   const { large } = job.ports.host;
-  const missing = await prepareInbox(job.ports, pieces);
+  const missing = await prepareInbox(job.ports, chunks);
   if (!missing.ok) return missing;
-  const sizeBytes = sizeOfPieces(pieces);
-  const write = telling(job, ` of ${formatSize(lengthOf(missing.value))}`, async (offset, bytes) =>
-    offset + bytes.length <= sizeBytes ? large.writeAt(INBOX, offset, bytes) : otherFile(),
+  const sizeBytes = sizeOfPieces(chunks);
+  const write = withProgressReports(job, ` of ${formatSize(lengthOf(missing.value))}`, async (offset, bytes) =>
+    offset + bytes.length <= sizeBytes ? large.writeAt(INBOX, offset, bytes) : chunkListMismatch(),
   );
-  // Where the node has it all, the server is still asked for the signature: the list may be older than its file.
-  const length = sizeOfPieces(pieces.slice(-1));
-  for (const stretch of missing.value.length > 0 ? missing.value : [{ offset: sizeBytes - length, length }]) {
-    const got = await fetchStretch(job.ports.host, job.request, stretch, write);
-    if (!got.ok) return got;
-    if (got.value === "whole") break;
-    if (got.value === "short") return otherFile();
+  // Even if the node has every chunk, fetch the last one with the signature, because the list may be older than the
+  // bundle.
+  const length = sizeOfPieces(chunks.slice(-1));
+  for (const range of missing.value.length > 0 ? missing.value : [{ offset: sizeBytes - length, length }]) {
+    const fetchResult = await fetchStretch(job.ports.host, job.request, range, write);
+    if (!fetchResult.ok) return fetchResult;
+    if (fetchResult.value === "whole") break;
+    if (fetchResult.value === "short") return chunkListMismatch();
   }
   const found = await readPieces(large, INBOX);
   if (!found.ok) return found;
-  return found.value.join() === pieces.join() ? ok(undefined) : otherFile();
+  return found.value.join() === chunks.join() ? ok(undefined) : chunkListMismatch();
 }
 
-function telling({ ports: { host }, request, report }: Download, of: string, write: Write): Write {
-  let [fetched, toldAtMs] = [0, -TOLD_EVERY_MS];
+function withProgressReports({ ports: { host }, request, report }: Download, totalSuffix: string, write: Write): Write {
+  let [fetched, reportedAtMs] = [0, -REPORT_INTERVAL_MS];
   return (offset, bytes) => {
     fetched += bytes.length;
-    if (host.clock.monotonicMs() - toldAtMs >= TOLD_EVERY_MS) {
-      toldAtMs = host.clock.monotonicMs();
-      report(`downloading ${shownUrl(request.url)}: ${formatSize(fetched)}${of}`);
+    if (host.clock.monotonicMs() - reportedAtMs >= REPORT_INTERVAL_MS) {
+      reportedAtMs = host.clock.monotonicMs();
+      report(`downloading ${shownUrl(request.url)}: ${formatSize(fetched)}${totalSuffix}`);
     }
     return write(offset, bytes);
   };

@@ -1,7 +1,7 @@
 /**
- * Gate B on what a real k0s served across reboots of one node. Beside k0s's own pods it has a web server, a CronJob, and three pods
- * that were broken before: `crashing`, `unready` and `no-image`. `olderRecord` was written by the release before workloads were
- * recorded.
+ * Tests gate B with responses captured from a real k0s across reboots of one node. Besides k0s's own pods, the node has
+ * a web server, a CronJob and three pods that were already broken: `crashing`, `unready` and `no-image`. `olderRecord`
+ * was written by a release that did not record workloads yet.
  */
 import { describe, expect, test } from "bun:test";
 import type { Document } from "../../config/document.ts";
@@ -32,7 +32,7 @@ interface Capture {
 
 const document = parse("role: single\n").document as Document;
 
-/** The node at the moment of the capture. */
+/** Creates ports that simulate the node at the moment of the capture. */
 async function portsAt(capture: Capture) {
   const host = fakeHost({
     nowMs: Date.parse(capture.bootedAt) + 1000,
@@ -68,28 +68,28 @@ async function outcomeOf(cluster: Cluster, capture: Capture): Promise<string> {
 describe.each([
   ["this release", record],
   ["an older release", async (): Promise<Cluster> => before.olderRecord],
-])("from the record of %s", (_name, recorded) => {
-  test("a dead kubelet fails although its Node still says Ready", async () => {
+])("gate B with a record written by %s", (_name, recorded) => {
+  test("fails for a dead kubelet although its Node still says Ready", async () => {
     expect(deadKubelet.node.status.conditions).toMatchObject([{ type: "Ready", status: "True" }]);
     expect(await outcomeOf(await recorded(), deadKubelet)).toEndWith("the kubelet has not reported since this boot");
   });
 
-  test("a broken pod network fails", async () => {
+  test("fails for a broken pod network", async () => {
     expect(await outcomeOf(await recorded(), brokenNetwork)).toMatch(
       /3 pods that ran before do not run: default\/web-\S+ has not started since the boot/,
     );
   });
 
-  test("pods whose status is from the previous boot fail", async () => {
+  test("fails for pods whose status is from the previous boot", async () => {
     expect(await outcomeOf(await recorded(), { ...goodBoot, pods: before.pods })).toContain("5 pods that ran before");
   });
 
-  test("a good boot passes while a Job's pod starts and the broken pods are still broken", async () => {
+  test("passes a good boot while a Job's pod starts and the already broken pods stay broken", async () => {
     expect(await outcomeOf(await recorded(), goodBoot)).toBe("passed");
   });
 });
 
-test("the record has what an older release's gate reads in a rollback", async () => {
+test("the record contains the fields that an older release's gate reads in a rollback", async () => {
   const { isKubeletReporting: _isReporting, pods: _pods, ...olderFields } = await record();
   // The older record was made seconds before the capture, and the kubelet alternates between these two reasons.
   const waitingPods = before.olderRecord.waitingPods.map((text) => text.replace("ErrImagePull", "ImagePullBackOff"));

@@ -1,4 +1,7 @@
-/** Polls the node until it passes a gate of a trial or runs out of time. Slots and the boot loader play no part here. */
+/**
+ * Polls the node during a trial boot until it passes a health gate or times out. This file does not deal with slots or
+ * the bootloader.
+ */
 import type { Document } from "../../config/document.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import { askReadiness } from "../../k0s/membership/ask.ts";
@@ -13,12 +16,12 @@ import type { Trial } from "./records.ts";
 import { inferPods } from "./workload.ts";
 
 const PAUSE_MS = { least: 500, most: 5_000 } as const;
-/** A kubelet or a pod that starts and then dies shows within this time. */
+/** A kubelet or pod that starts and then crashes does so within this time. */
 const STEADY_MS = 60_000;
-/** A unit that ended so often since this boot loops. */
+/** A unit that has restarted this many times since boot is considered to be crash-looping. */
 const LOOP_RESTARTS = 5;
 const API_UNIT = "corium-apid.service";
-/** The code of a failure that is not the release's. */
+/** The error code for a trial failure that is not caused by the release, such as unreachable controllers. */
 export const OUTSIDE = "outside";
 
 export interface GateContext {
@@ -27,25 +30,25 @@ export interface GateContext {
   readonly run: Pick<Run, "report">;
 }
 
-type Lacks = Result<readonly string[], AppError>;
+type Regressions = Result<readonly string[], AppError>;
 
-async function lookAtGround({ ports, trial }: GateContext, document: Document): Promise<Lacks> {
+async function checkPreStartHealth({ ports, trial }: GateContext, document: Document): Promise<Regressions> {
   const { systemd } = ports.host;
   const daemon = await systemd.status(API_UNIT);
   if (daemon.ok && daemon.value.restarts >= LOOP_RESTARTS) {
-    const said = await systemd.journalTail(API_UNIT, 40);
-    const last = said.ok ? said.value.findLast((line) => /^corium( serve)?: /.test(line)) : undefined;
+    const logOutput = await systemd.journalTail(API_UNIT, 40);
+    const last = logOutput.ok ? logOutput.value.findLast((line) => /^corium( serve)?: /.test(line)) : undefined;
     return fail("daemon-loops", `the API ends and is started again and again${last === undefined ? "" : `: ${last}`}`);
   }
-  // Even where the document turns the API off, its start puts back what a power cut left.
+  // Wait for the daemon even if the document disables the API, because its startup recovers from a power loss.
   if (daemon.ok && daemon.value.activeState === "activating") return ok(["the API is starting"]);
-  const ground = await readGround(ports, document);
-  return ok(ground.ok ? groundLacks(trial.before.ground, ground.value) : [ground.error.message]);
+  const preStart = await readGround(ports, document);
+  return ok(preStart.ok ? groundLacks(trial.before.ground, preStart.value) : [preStart.error.message]);
 }
 
-/** Waits until the API, the network and the disks are as before. */
+/** Gate A: waits until the API, the network and the disks are as healthy as before the upgrade. */
 export const passGateA = (context: GateContext, document: Document): Promise<Result<void, AppError>> =>
-  passGate(context, "A", 0, () => lookAtGround(context, document));
+  waitForGate(context, "A", 0, () => checkPreStartHealth(context, document));
 
 /** Returns a function that compares Kubernetes on this node with the trial's record. */
 function createClusterCheck({ ports, trial }: GateContext, document: Document): () => Promise<readonly string[]> {
@@ -54,17 +57,21 @@ function createClusterCheck({ ports, trial }: GateContext, document: Document): 
   let bootedAtMs = bootTimeMs(host.clock);
   return async () => {
     const now = await readCluster(ports, document);
-    // A time server may set the clock forward after containers have started, which must not date them before the boot.
+    // NTP may step the clock forward after containers have started. Keep the earliest boot time so that they do not
+    // appear to predate the boot.
     bootedAtMs = Math.min(bootedAtMs, bootTimeMs(host.clock));
     if (before.pods === undefined && before.waitingPods && before.notReady === undefined && now.pods) {
-      const askedAtMs = state.operations.get(trial.operation)?.createdAtMs ?? bootedAtMs;
-      before = { ...before, pods: inferPods(now.pods, before.waitingPods, askedAtMs) };
+      const requestedAtMs = state.operations.get(trial.operation)?.createdAtMs ?? bootedAtMs;
+      before = { ...before, pods: inferPods(now.pods, before.waitingPods, requestedAtMs) };
     }
     return clusterLacks(before, now, bootedAtMs);
   };
 }
 
-/** Waits until k0s, the Node and its pods are as before, and have stayed so for `steadyMs`. */
+/**
+ * Gate B: waits until k0s, the Node and its pods are as healthy as before the upgrade and have stayed so for
+ * `steadyMs`.
+ */
 export async function passGateB(
   context: GateContext,
   document: Document,
@@ -74,54 +81,69 @@ export async function passGateB(
   const { host } = ports;
   const unit = unitOf(document);
   const checkCluster = createClusterCheck(context, document);
-  const passed = await passGate(context, "B", steadyMs, async () => {
+  const passed = await waitForGate(context, "B", steadyMs, async () => {
     const k0s = await host.systemd.status(service(unit));
     if (k0s.ok && k0s.value.restarts >= LOOP_RESTARTS && trial.before.cluster.silence === undefined) {
-      const said = await readLastError(host, unit);
-      return fail("k0s-loops", `k0s ends and is started again and again${said === undefined ? "" : `: ${said}`}`);
+      const logOutput = await readLastError(host, unit);
+      return fail(
+        "k0s-loops",
+        `k0s ends and is started again and again${logOutput === undefined ? "" : `: ${logOutput}`}`,
+      );
     }
-    const ground = await lookAtGround(context, document);
-    if (!ground.ok) return ground;
-    return ok([...ground.value, ...(await checkCluster())]);
+    const preStart = await checkPreStartHealth(context, document);
+    if (!preStart.ok) return preStart;
+    return ok([...preStart.value, ...(await checkCluster())]);
   });
   if (passed.ok || passed.error.code !== "timeout") return passed;
-  // A worker that runs and finds no controller says nothing about its release.
-  const [isOutside, ground] = [await isCutOff(ports, document), await lookAtGround(context, document)];
-  return isOutside && ground.ok && ground.value.length === 0 ? fail(OUTSIDE, passed.error.message) : passed;
+  // If a running worker cannot reach any controller, that is not evidence against its release.
+  const [isExternal, preStart] = [
+    await isWorkerDisconnected(ports, document),
+    await checkPreStartHealth(context, document),
+  ];
+  return isExternal && preStart.ok && preStart.value.length === 0 ? fail(OUTSIDE, passed.error.message) : passed;
 }
 
-async function isCutOff({ host, state }: Looking, { role }: Document): Promise<boolean> {
+async function isWorkerDisconnected({ host, state }: Looking, { role }: Document): Promise<boolean> {
   const status = await readStatus(host);
   if (!status.ok || status.value.role !== "worker" || status.value.isConnected === true) return false;
-  // k0s may connect through the node-local load balancer, which is a pod: a dead kubelet cuts it off too. This request is direct.
+  // k0s may connect through the node-local load balancer, which is a pod, so a dead kubelet also disconnects it. This
+  // request bypasses the load balancer.
   const node = kubeletOf(state, role)?.name;
   return node === undefined || (await askReadiness(host, node, state.bootId))?.isReady === undefined;
 }
 
-/** Passed when nothing has lacked for `steadyMs`. The time to settle counts from the boot, and ends only a look that finds a lack. */
-async function passGate(
+/**
+ * Passes once no regression has been found for `steadyMs`. The settle timeout counts from boot and applies only to a
+ * check that finds a regression.
+ */
+async function waitForGate(
   { ports, trial, run }: GateContext,
   gate: "A" | "B",
   steadyMs: number,
-  look: () => Promise<Lacks>,
+  check: () => Promise<Regressions>,
 ): Promise<Result<void, AppError>> {
   const { clock } = ports.host;
-  let sinceMs: number | undefined;
-  const beganMs = clock.monotonicMs();
+  let healthySinceMs: number | undefined;
+  const startedMs = clock.monotonicMs();
   for (;;) {
-    const lookedMs = clock.monotonicMs();
-    const lacks = await look();
-    if (!lacks.ok) return lacks;
+    const checkStartedMs = clock.monotonicMs();
+    const regressions = await check();
+    if (!regressions.ok) return regressions;
     const nowMs = clock.monotonicMs();
-    const what = lacks.value.join("; ");
-    sinceMs = what === "" ? (sinceMs ?? nowMs) : undefined;
-    if (sinceMs !== undefined && nowMs - sinceMs >= steadyMs) return ok(undefined);
-    if (what !== "" && nowMs >= trial.settleMs) {
-      return fail("timeout", `gate ${gate} was not passed within ${trial.settleMs / 1000} s of the boot: ${what}`);
+    const summary = regressions.value.join("; ");
+    healthySinceMs = summary === "" ? (healthySinceMs ?? nowMs) : undefined;
+    if (healthySinceMs !== undefined && nowMs - healthySinceMs >= steadyMs) return ok(undefined);
+    if (summary !== "" && nowMs >= trial.settleMs) {
+      return fail("timeout", `gate ${gate} was not passed within ${trial.settleMs / 1000} s of the boot: ${summary}`);
     }
-    run.report(`gate ${gate}: ${what === "" ? `all is as before, and has to stay so for ${steadyMs / 1000} s` : what}`);
-    // What lacks is mostly there in a moment; but looking takes no more than a quarter of a slow machine's time.
-    const eagerMs = Math.max(PAUSE_MS.least, 3 * (nowMs - lookedMs), (nowMs - beganMs) / 10);
-    await clock.sleep(Math.min(PAUSE_MS.most, sinceMs === undefined ? eagerMs : sinceMs + steadyMs - nowMs));
+    run.report(
+      `gate ${gate}: ${summary === "" ? `all is as before, and has to stay so for ${steadyMs / 1000} s` : summary}`,
+    );
+    // Poll quickly, because most regressions clear within moments, but spend at most a quarter of a slow machine's time
+    // on checks.
+    const pauseMs = Math.max(PAUSE_MS.least, 3 * (nowMs - checkStartedMs), (nowMs - startedMs) / 10);
+    await clock.sleep(
+      Math.min(PAUSE_MS.most, healthySinceMs === undefined ? pauseMs : healthySinceMs + steadyMs - nowMs),
+    );
   }
 }

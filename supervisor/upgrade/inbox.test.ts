@@ -7,7 +7,7 @@ import { ASKING, NEW, OLD, TwoSlots } from "../../test/support/two-slots.ts";
 import { INBOX } from "./inbox.ts";
 import { createUpgradeService } from "./service.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const noise = (seed: string, outputLength: number): Buffer =>
@@ -15,7 +15,10 @@ const noise = (seed: string, outputLength: number): Buffer =>
 const [SQUASHFS, KERNEL] = [noise("root", 3_000_001), noise("kernel", 2_000_000)];
 const BUNDLE = Buffer.concat([noise("head", 96), KERNEL, Buffer.alloc(2_000_000), SQUASHFS, noise("signature", 900)]);
 
-/** `send` offers the bundle and sends what is asked for; it tells how much that was, and how much was read of the root. */
+/**
+ * `send` offers the bundle and uploads the ranges that the node requests. It returns how many bytes were sent and how
+ * many were read from the root partition.
+ */
 function nodeWith(image: Buffer) {
   const node = new TwoSlots();
   const root = node.disks.device("root", "A");
@@ -44,7 +47,7 @@ function nodeWith(image: Buffer) {
 
 const listed = (): Buffer => Buffer.concat([SQUASHFS, listBehind(SQUASHFS)]);
 
-test("an image that lists its pieces is read once, to copy them; kernel and zeros are not sent either", async () => {
+test("reads an image with a chunk list only once, and does not upload the kernel or zeros", async () => {
   expect(listed().length % 4096).toBe(0);
   const { isWhole, readBytes, sentBytes } = await nodeWith(listed()).send();
   expect(isWhole).toBe(true);
@@ -52,19 +55,22 @@ test("an image that lists its pieces is read once, to copy them; kernel and zero
   expect(sentBytes).toBeLessThan(1_000_000);
 });
 
-test("an image without a list is searched", async () => {
+test("scans an image that has no chunk list", async () => {
   const { isWhole, sentBytes } = await nodeWith(SQUASHFS).send();
   expect([isWhole, sentBytes < 1_000_000]).toEqual([true, true]);
 });
 
-test.each([1, 2_000_000])("%d bytes that went wrong beneath the list are sent at the second offer", async (length) => {
-  const { send } = nodeWith(listed().fill(0xff, 500_000, 500_000 + length));
-  expect((await send()).isWhole).toBe(false);
-  const { isWhole, sentBytes } = await send();
-  expect([isWhole, sentBytes < length + 2 * LONGEST_PIECE_BYTES]).toEqual([true, true]);
-});
+test.each([1, 2_000_000])(
+  "uploads %d corrupted bytes that the chunk list missed on the second offer",
+  async (length) => {
+    const { send } = nodeWith(listed().fill(0xff, 500_000, 500_000 + length));
+    expect((await send()).isWhole).toBe(false);
+    const { isWhole, sentBytes } = await send();
+    expect([isWhole, sentBytes < length + 2 * LONGEST_PIECE_BYTES]).toEqual([true, true]);
+  },
+);
 
-test("a bundle is read once for its dry run and its staging, and again after any write", async () => {
+test("verifies a bundle once for both its dry run and its staging, and again after any write", async () => {
   const node = new TwoSlots();
   const [service, bundle] = [node.service(), bundleOf(NEW)];
   const stage = async (isDryRun: boolean) => {

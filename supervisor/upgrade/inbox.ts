@@ -1,4 +1,7 @@
-/** The one bundle that is on its way to this node. Nothing in it is believed before staging has checked it. */
+/**
+ * Manages the inbox, the single file that holds the upgrade bundle being transferred to this node. Its content is
+ * untrusted until staging has verified it.
+ */
 import { lengthOf, planFill, type Source, type Stretch } from "../../lib/bundle/fill.ts";
 import type { BundleInfo } from "../../lib/bundle/parse.ts";
 import {
@@ -22,11 +25,11 @@ import { findSlots, type SlotDevices } from "./slots.ts";
 
 export const INBOX = `${UPGRADE_FOLDER}/bundle.raucb`;
 
-/** Left to the journal, the datastore and pods. */
-const SPARED_BYTES = 256 * 1024 * 1024;
+/** This much space stays free for the journal, the datastore and pods. */
+const RESERVED_BYTES = 256 * 1024 * 1024;
 
-/** So little is sent sooner than a slot is searched for it. */
-const SENT_ANYWAY_BYTES = 1024 * 1024;
+/** Transferring this few bytes is faster than searching the running slot for them. */
+const MIN_REUSE_BYTES = 1024 * 1024;
 
 export async function sizeOfInbox({ host }: Pick<UpgradePorts, "host">): Promise<number> {
   const stat = await host.files.stat(INBOX);
@@ -36,19 +39,21 @@ export async function sizeOfInbox({ host }: Pick<UpgradePorts, "host">): Promise
 export const emptyInbox = ({ host }: Pick<UpgradePorts, "host">): Promise<Result<void, AppError>> =>
   host.files.remove(INBOX);
 
-/** Refuses unless the data partition takes this many bytes more. */
+/** Fails unless the data partition has room for `moreBytes` plus a reserve. */
 export async function checkRoom({ host }: UpgradePorts, moreBytes: number): Promise<Result<void, AppError>> {
-  const made = await host.files.mkdir(UPGRADE_FOLDER, { mode: 0o700 });
-  const free = made.ok ? await host.large.freeBytes(UPGRADE_FOLDER) : made;
+  const created = await host.files.mkdir(UPGRADE_FOLDER, { mode: 0o700 });
+  const free = created.ok ? await host.large.freeBytes(UPGRADE_FOLDER) : created;
   if (!free.ok) return free;
-  const needed = moreBytes + SPARED_BYTES;
+  const needed = moreBytes + RESERVED_BYTES;
   if (free.value >= needed) return ok(undefined);
   return fail("no-room", `/var has ${formatSize(free.value)} free, and the bundle needs ${formatSize(needed)}`, {
     hint: "make room there: most often container images and logs of pods fill it",
   });
 }
 
-/** Bytes that come without a list of pieces, and so without a size: room is asked for as they come. */
+/**
+ * Writes bytes of a bundle that has no chunk list. Its total size is unknown, so free space is checked for each write.
+ */
 export async function appendToInbox(
   ports: UpgradePorts,
   offset: number,
@@ -56,20 +61,22 @@ export async function appendToInbox(
 ): Promise<Result<void, AppError>> {
   if (offset + bytes.length > LARGEST_BUNDLE_BYTES) return tooLarge();
   const emptied = offset === 0 ? await emptyInbox(ports) : ok(undefined);
-  const room = emptied.ok ? await checkRoom(ports, bytes.length) : emptied;
-  if (room.ok) return ports.host.large.writeAt(INBOX, offset, bytes);
-  // A stream is not gone on with: its beginning would only keep the disk full.
+  const spaceCheck = emptied.ok ? await checkRoom(ports, bytes.length) : emptied;
+  if (spaceCheck.ok) return ports.host.large.writeAt(INBOX, offset, bytes);
+  // A stream cannot be resumed, so the partial file would only keep the disk full.
   await emptyInbox(ports);
-  return room;
+  return spaceCheck;
 }
 
 const tooLarge = () => fail("too-large", `a bundle has at most ${formatSize(LARGEST_BUNDLE_BYTES)}`);
 
 /**
- * Gives the inbox the size of this bundle and all of its pieces that the node has. Returns what is still missing.
+ * Resizes the inbox for this bundle, fills in the chunks that the node already has and returns the ranges that are
+ * still missing.
  *
- * An empty inbox is filled by the list in the running image, and nothing is hashed. Should the disk have gone wrong beneath that
- * list, the bundle fails its check; offered again, it finds the inbox in use, and only what has been hashed is believed then.
+ * An empty inbox is filled using the running image's chunk list, without hashing. If the disk has corrupted that data,
+ * the bundle fails verification. When it is offered again the inbox is not empty, and only chunks that were actually
+ * hashed are trusted.
  */
 export async function prepareInbox(
   ports: UpgradePorts,
@@ -79,29 +86,34 @@ export async function prepareInbox(
   const { large } = host;
   const sizeBytes = sizeOfPieces(wanted);
   if (sizeBytes > LARGEST_BUNDLE_BYTES) return tooLarge();
-  const had = await sizeOfInbox(ports);
-  const room = await checkRoom(ports, sizeBytes - had);
-  const sized = room.ok && had !== sizeBytes ? await large.resize(INBOX, sizeBytes) : room;
-  const present = sized.ok ? await readPieces(large, INBOX, had) : sized;
+  const existingBytes = await sizeOfInbox(ports);
+  const spaceCheck = await checkRoom(ports, sizeBytes - existingBytes);
+  const sized = spaceCheck.ok && existingBytes !== sizeBytes ? await large.resize(INBOX, sizeBytes) : spaceCheck;
+  const present = sized.ok ? await readPieces(large, INBOX, existingBytes) : sized;
   if (!present.ok) return present;
-  const lacking = planFill(wanted, present.value, []).missing;
-  const running = lengthOf(lacking) <= SENT_ANYWAY_BYTES ? undefined : await findRunningSlot(ports);
-  if (running === undefined) return ok(lacking);
+  const missingRanges = planFill(wanted, present.value, []).missing;
+  const running = lengthOf(missingRanges) <= MIN_REUSE_BYTES ? undefined : await findRunningSlot(ports);
+  if (running === undefined) return ok(missingRanges);
   const { root, boot, hashOffsetBytes } = running;
-  const listed = had === 0 ? await readListedPieces(large, root.path, hashOffsetBytes) : undefined;
-  const image = listed === undefined ? await search(large, root.path, hashOffsetBytes) : { ...root, pieces: listed };
-  const fillWith = (more: readonly Source[]) => fill(large, planFill(wanted, present.value, [image, zeros(), ...more]));
-  // The two files are an eighth of their partition.
-  const filled = await withMount(host, boot.path, "ext4", "ro", async (folder) =>
-    fillWith([await search(large, `${folder}/vmlinuz`), await search(large, `${folder}/initrd`)]),
+  const listed = existingBytes === 0 ? await readListedPieces(large, root.path, hashOffsetBytes) : undefined;
+  const image =
+    listed === undefined ? await scanChunks(large, root.path, hashOffsetBytes) : { ...root, pieces: listed };
+  const fillWith = (extraSources: readonly Source[]) =>
+    fill(large, planFill(wanted, present.value, [image, zeros(), ...extraSources]));
+  // Scan only the kernel and the initrd, which take up an eighth of their partition.
+  const filled = await withMount(host, boot.path, "ext4", "ro", async (directory) =>
+    fillWith([await scanChunks(large, `${directory}/vmlinuz`), await scanChunks(large, `${directory}/initrd`)]),
   );
   return filled.ok ? filled : fillWith([]);
 }
 
-/** The free blocks of a bundle's boot image. */
+/** Returns a source of zero chunks, which match the free blocks in a bundle's boot image. */
 const zeros = (): Source => ({ path: "/dev/zero", pieces: cutPieces(new Uint8Array(LONGEST_PIECE_BYTES), true) });
 
-/** Returns what has to be sent, which is also what the disk does not give. */
+/**
+ * Copies the locally available chunks into the inbox and returns the ranges that must be transferred, including any
+ * that could not be read from disk.
+ */
 async function fill(
   large: LargeFiles,
   { copies, missing }: ReturnType<typeof planFill>,
@@ -116,7 +128,7 @@ async function fill(
   return ok([...missing, ...unread]);
 }
 
-async function search(large: LargeFiles, path: string, limitBytes?: number): Promise<Source> {
+async function scanChunks(large: LargeFiles, path: string, limitBytes?: number): Promise<Source> {
   const pieces = await readPieces(large, path, limitBytes);
   return { path, pieces: pieces.ok ? pieces.value : [] };
 }
@@ -132,26 +144,27 @@ async function findRunningSlot(
 }
 
 export interface InboxPorts extends UpgradePorts {
-  /** What the bundle says of itself, if it is signed and whole. */
+  /** Verifies the bundle's signature and integrity, and returns its metadata. */
   readonly checkInbox: () => Promise<Result<BundleInfo, AppError>>;
 }
 
 /**
- * A bundle that was found whole is not read again for as long as the inbox is unchanged, as from a dry run to the staging.
- * Our own writes forget the verdict; those of another process, such as the timer, show in the file's time.
+ * Caches a successful bundle check while the inbox is unchanged, such as between a dry run and staging. Writes from
+ * this process clear the cache. Writes from another process, such as the timer, are detected by the file's modification
+ * time.
  */
 export function rememberingVerdict(ports: UpgradePorts): InboxPorts {
   const { host } = ports;
   const { large } = host;
-  let known: { readonly stat: FileStat; readonly info: BundleInfo } | undefined;
+  let cached: { readonly stat: FileStat; readonly info: BundleInfo } | undefined;
   return {
     ...ports,
     host: {
       ...host,
       large: {
         ...large,
-        writeAt: (...given) => ((known = undefined), large.writeAt(...given)),
-        resize: (...given) => ((known = undefined), large.resize(...given)),
+        writeAt: (...args) => ((cached = undefined), large.writeAt(...args)),
+        resize: (...args) => ((cached = undefined), large.resize(...args)),
       },
     },
     async checkInbox() {
@@ -161,9 +174,9 @@ export function rememberingVerdict(ports: UpgradePorts): InboxPorts {
       if (stat === null || stat.sizeBytes === 0) {
         return fail("no-bundle", "no bundle was sent to this node", { hint: "cctl upgrade NODE FILE" });
       }
-      if (known?.stat.mtimeMs === stat.mtimeMs && known.stat.sizeBytes === stat.sizeBytes) return ok(known.info);
+      if (cached?.stat.mtimeMs === stat.mtimeMs && cached.stat.sizeBytes === stat.sizeBytes) return ok(cached.info);
       const checked = await checkBundle(host, large, { path: INBOX, sizeBytes: stat.sizeBytes });
-      known = checked.ok ? { stat, info: checked.value } : undefined;
+      cached = checked.ok ? { stat, info: checked.value } : undefined;
       return checked;
     },
   };

@@ -1,40 +1,46 @@
-/** The two gates of a trial: a release stays when the node is no worse off with it than it was before. */
+/**
+ * Defines what the two health gates of a trial boot compare. A release is kept if the node is no less healthy with it
+ * than it was before.
+ */
 import type { NodePod } from "../../k0s/membership/pods.ts";
 import { findStoppedPods, type RecordedPod } from "./workload.ts";
 
-/** What the node has before k0s starts. */
+/** The node's health before k0s starts: its API, network, mounts and kernel arguments. */
 export interface Ground {
   readonly hasDaemon: boolean;
   readonly hostname: string;
-  /** Cards, bonds, VLANs and overlays that have an address. Which one may change at a boot: DHCP decides. */
+  /**
+   * The network interfaces, bonds, VLANs and overlays that have an address. The address itself may change at a reboot
+   * because of DHCP.
+   */
   readonly links: readonly string[];
-  /** Those of its addresses that k0s was set up with. */
+  /** The node's current addresses that k0s was configured with. */
   readonly addresses: readonly string[];
   readonly hasDefaultRoute: boolean;
   readonly hasNameServer: boolean;
   readonly mounts: readonly string[];
-  /** The kernel arguments that a person gave. */
+  /** The kernel arguments that an operator added. */
   readonly arguments: readonly string[];
-  /** What the initramfs could not do. */
+  /** The problems that the initramfs reported. */
   readonly problems: readonly string[];
 }
 
 interface KubernetesHealth {
-  /** Why k0s does not answer; absent when it does. */
+  /** The reason k0s is not responding. Absent if it responds. */
   readonly silence?: string;
-  /** Why the Node is not ready; absent when it is, or where there is no kubelet. */
+  /** The reason the Node is not ready. Absent if it is ready or the node has no kubelet. */
   readonly notReady?: string;
-  /** The kubelet reports in this boot, even if the Node is not ready. */
+  /** True if the kubelet has reported during this boot, even if the Node is not ready. */
   readonly isKubeletReporting?: true;
 }
 
-/** Kubernetes on this node as it is now. */
+/** The current health of Kubernetes on this node. */
 export interface ClusterSnapshot extends KubernetesHealth {
-  /** Absent if they could not be listed. */
+  /** The node's pods. Absent if they could not be listed. */
   readonly pods?: readonly NodePod[];
 }
 
-/** Kubernetes on this node before the reboot, as the trial's record stores it. */
+/** The health of Kubernetes on this node before the reboot, as stored in the trial record. */
 export interface Cluster extends KubernetesHealth {
   /**
    * Describes the pods with a waiting container; absent if pods could not be listed. The gate of an older release needs this
@@ -49,20 +55,22 @@ export interface Outlook {
   readonly cluster: Cluster;
 }
 
-const gone = (before: readonly string[], now: readonly string[]): readonly string[] =>
+const findMissing = (before: readonly string[], now: readonly string[]): readonly string[] =>
   before.filter((each) => !now.includes(each));
 
-/** Gate A: what is not as it was, in words. */
+/**
+ * Gate A: returns a message for each part of the API, network or mounts that worked before the reboot and does not now.
+ */
 export const groundLacks = (before: Ground, now: Ground): readonly string[] => [
   ...(before.hasDaemon && !now.hasDaemon ? ["the API does not answer"] : []),
   ...(before.hostname === now.hostname ? [] : [`the node is called ${now.hostname}, not ${before.hostname}`]),
-  ...gone(before.links, now.links).map((link) => `${link} is not up with an address`),
-  ...gone(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
+  ...findMissing(before.links, now.links).map((link) => `${link} is not up with an address`),
+  ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
   ...(before.hasDefaultRoute && !now.hasDefaultRoute ? ["there is no default route"] : []),
   ...(before.hasNameServer && !now.hasNameServer ? ["there is no name server"] : []),
-  ...gone(before.mounts, now.mounts).map((point) => `${point} is not mounted`),
-  ...gone(before.arguments, now.arguments).map((argument) => `the kernel was not given ${argument}`),
-  ...gone(now.problems, before.problems),
+  ...findMissing(before.mounts, now.mounts).map((mountPoint) => `${mountPoint} is not mounted`),
+  ...findMissing(before.arguments, now.arguments).map((argument) => `the kernel was not given ${argument}`),
+  ...findMissing(now.problems, before.problems),
 ];
 
 const PODS_SHOWN = 3;

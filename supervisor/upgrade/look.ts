@@ -1,4 +1,4 @@
-/** Looks at the node for the gates of a trial: once before, and again and again afterwards. */
+/** Inspects the node's health for the gates of a trial boot: once before the reboot and repeatedly after it. */
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { API_PORT } from "../../api/wire.ts";
@@ -22,12 +22,12 @@ import { recordPods } from "./workload.ts";
 
 export type Looking = Pick<UpgradePorts, "host" | "state" | "boot">;
 
-const ANSWER_MS = 20_000;
+const API_TIMEOUT_MS = 20_000;
 
-/** Any answer will do: that to a stranger is a refusal. */
+/** Any HTTP response shows that the daemon is up, including the rejection of this unauthenticated request. */
 async function hasDaemon({ host }: Looking): Promise<boolean> {
   const url = `https://127.0.0.1:${API_PORT}/v1/health`;
-  return (await host.http({ url, isPinned: true, timeoutMs: ANSWER_MS, maxBytes: 65_536 })).ok;
+  return (await host.http({ url, isPinned: true, timeoutMs: API_TIMEOUT_MS, maxBytes: 65_536 })).ok;
 }
 
 export async function readCarriedArguments({ host }: Pick<Looking, "host">): Promise<Result<string, AppError>> {
@@ -81,12 +81,12 @@ export async function readCluster({ host, state }: Looking, { role }: Document):
 /** Returns the time of this boot by the wall clock as it is set now. */
 export const bootTimeMs = (clock: Clock): number => clock.nowMs() - clock.monotonicMs();
 
-/** Reads what gate B expects after the reboot. */
+/** Captures the Kubernetes health that gate B expects to see again after the reboot. */
 export async function recordCluster(ports: Looking, document: Document): Promise<Cluster> {
   const { clock } = ports.host;
   const { pods, ...health } = await readCluster(ports, document);
   if (pods === undefined) return health;
-  // Without a kubelet the status of its pods is out of date.
+  // If the kubelet is not reporting, its pods' statuses are stale and are not recorded.
   const current = health.notReady === undefined || health.isKubeletReporting === true ? pods : [];
   return {
     ...health,

@@ -1,4 +1,4 @@
-/** What may be asked of a node's upgrades: by the API, and by the timer of `upgrades.automatic`. */
+/** Defines the upgrade operations of a node, which the API and the `upgrades.automatic` timer both use. */
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Piece } from "../../lib/bundle/pieces.ts";
@@ -14,11 +14,11 @@ export interface NodePorts extends ApplyDependencies {
 
 export interface UpgradePorts extends NodePorts {
   readonly paths: NodePorts["paths"] & Pick<Paths, "database">;
-  /** The timer has none: it takes no other minor version of k0s. */
+  /** Absent for the automatic upgrade timer, which never changes the k0s minor version and so needs no backup. */
   readonly backups?: BackupPorts;
 }
 
-/** The time from its boot in which a release has to be as good as the one before. */
+/** The minimum, default and maximum time after boot within which a release must be as healthy as the previous one. */
 export const SETTLE_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
 
 export interface Asking {
@@ -26,22 +26,31 @@ export interface Asking {
   readonly isDryRun: boolean;
 }
 
-/** `code` is `busy` when an operation is in the way. */
+/** An error from an upgrade request. `code` is `busy` if another operation is running. */
 export type Refusal = AppError & { readonly operation?: string };
 
-/** `ended`: this process is through with the operation. That of a trial goes on after the reboot. */
+/**
+ * `ended` resolves when this process has finished its part of the operation. A trial's operation continues after the
+ * reboot.
+ */
 export type Started = Result<UpgradeBegun & { readonly ended: Promise<void> }, Refusal>;
 
 export interface UpgradeService {
   readonly status: () => Promise<Result<UpgradeAnswer, AppError>>;
-  /** Makes room for a bundle of these pieces, and fills in those that the node has. Returns the rest. */
+  /**
+   * Prepares the inbox for a bundle with these chunks, fills in those that the node already has and returns the missing
+   * ranges.
+   */
   readonly offer: (pieces: readonly Piece[]) => Promise<Result<readonly Range[], Refusal>>;
-  /** Bytes of the bundle that was offered. With `isStream`, of one that was not: in their order, from offset 0. */
+  /**
+   * Writes bytes of the offered bundle. With `isStream`, the bundle was not offered first and its bytes must arrive in
+   * order from offset 0.
+   */
   readonly receive: (offset: number, bytes: Uint8Array, isStream?: boolean) => Promise<Result<void, Refusal>>;
-  /** Checks the bundle whole, then writes it to the slot that does not run. */
+  /** Verifies the whole bundle and then writes it to the inactive slot. */
   readonly stage: (request: StageBody & Asking) => Promise<Started>;
-  /** Boots the staged release once; it stays if it passes both gates. */
+  /** Boots the staged release once. The release is kept if it passes both health gates. */
   readonly apply: (request: TrialBody & Asking) => Promise<Started>;
-  /** The same with the previous release. */
+  /** Boots the previous release once. The release is kept if it passes both health gates. */
   readonly rollback: (request: TrialBody & Asking) => Promise<Started>;
 }

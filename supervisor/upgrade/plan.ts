@@ -1,4 +1,4 @@
-/** What starting another release does to a node, in the words that its operator is shown beforehand. */
+/** Describes the effects of starting another release, as shown to the operator beforehand. */
 import { type Installed, k0sStep } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { ReleaseAnswer, UpgradePlan } from "../../api/upgrade.ts";
@@ -11,11 +11,14 @@ export const answerOf = ({ version, digest, k0sVersion }: Installed): ReleaseAns
   k0sVersion,
 });
 
-/** The datastore that a k0s of another minor version opens. */
+/**
+ * Returns the kind of datastore that a different k0s minor version will open. Returns undefined on a worker or if the
+ * minor version is unchanged.
+ */
 export const convertedBy = (document: Document, from: Installed, to: Installed): Trial["converts"] =>
   k0sStep(from, to) === 0 || document.role === "worker" ? undefined : (document.storage.type ?? "etcd");
 
-const ONE_WAY = {
+const IRREVERSIBLE_EFFECTS = {
   sqlite: "once the release is marked good, Kubernetes can't go back to its older minor version",
   etcd: "once the newer k0s has started, this controller can't go back, by itself or by a rollback",
 } as const;
@@ -24,7 +27,7 @@ interface PlanInput {
   readonly document: Document;
   readonly from: Installed;
   readonly to: Installed;
-  /** The previous release, which staging writes over. */
+  /** The previous release, which staging overwrites. */
   readonly overwritten?: Installed | undefined;
 }
 
@@ -39,7 +42,7 @@ export function planUpgrade({ document, from, to, overwritten }: PlanInput): Upg
   ];
   const oneWay = [
     overwritten !== undefined && `the previous release, ${overwritten.version}, is written over`,
-    converts !== undefined && ONE_WAY[converts],
+    converts !== undefined && IRREVERSIBLE_EFFECTS[converts],
   ];
   return {
     from: answerOf(from),

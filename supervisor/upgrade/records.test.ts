@@ -4,7 +4,7 @@ import { NEW, OLD } from "../../test/support/two-slots.ts";
 import { writeReleases } from "./records.ts";
 import { reportUpgrade } from "./report.ts";
 
-test("after a renewal with the release that was staged, the old one was said to run", () => {
+test("reports the staged release as running after a renewal installed it", () => {
   const state = memoryState();
   writeReleases(state, { good: "A", slots: { A: OLD, B: NEW }, isStaged: true, failed: [], snapshots: [] });
   const { running, target } = reportUpgrade(state, { slot: "B", release: NEW });

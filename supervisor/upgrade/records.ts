@@ -1,6 +1,6 @@
 /**
- * What a node remembers of its upgrades, as JSON in `meta`. Both releases of a trial read and write these, so fields are only
- * added, and an older release keeps those that it does not know.
+ * Stores a node's upgrade state as JSON in the `meta` table. Both releases in a trial read and write these records, so
+ * fields may only be added, and an older release preserves the fields it does not know.
  */
 import type { Slot } from "../../boot/bootenv.ts";
 import type { Installed } from "../../lib/bundle/model.ts";
@@ -21,16 +21,16 @@ export interface Snapshot {
 }
 
 export interface Releases {
-  /** The slot that the node keeps to. */
+  /** The slot that is marked good and boots by default. */
   readonly good: Slot;
-  /** Only what is whole and may be started. */
+  /** The release in each slot. Only complete, bootable releases are listed. */
   readonly slots: Readonly<Partial<Record<Slot, Installed | undefined>>>;
-  /** The other slot holds a release that is yet to be tried, not the previous one. */
+  /** True if the other slot holds a release that has not been tried yet, rather than the previous release. */
   readonly isStaged: boolean;
-  /** The newest first, as the snapshots are. */
+  /** The releases that failed their trial. This list and `snapshots` are ordered newest first. */
   readonly failed: readonly Failed[];
   readonly snapshots: readonly Snapshot[];
-  /** The last one that was made before another minor version of k0s. */
+  /** The most recent backup taken before a k0s minor version change. */
   readonly backup?: Snapshot;
 }
 
@@ -47,30 +47,34 @@ export interface Trial {
   readonly isRollback: boolean;
   readonly from: Side;
   readonly to: Side;
-  /** The boot in which it was asked for. */
+  /** The ID of the boot during which the trial was requested. */
   readonly askedIn?: string;
   readonly settleMs: number;
   readonly before: Outlook;
   readonly snapshot: string;
-  /** The kind of datastore that a k0s of another minor version is about to open. */
+  /** The kind of datastore that a different k0s minor version is about to open. */
   readonly converts?: "sqlite" | "etcd";
-  /** How far the new release came; absent: its program never ran. */
+  /** The furthest stage that the new release reached. Absent if its program never ran. */
   readonly reached?: "gate-a" | "render" | "k0s";
-  /** Files and datastore are as before again, and k0s may run on them. */
+  /** True once the files and the datastore are rolled back, so k0s may run on them. */
   readonly isPutBack?: true;
-  /** Why it does not stay. `isBlameless`: the release can't help that, and stays staged. */
+  /** The reason the release is not kept. If `isBlameless` is true, the release was not at fault and stays staged. */
   readonly verdict?: { readonly reason: string; readonly isBlameless: boolean };
 }
 
 type Store = Pick<State, "meta">;
 
-const KEPT_FAILURES = 20;
+const MAX_FAILURES = 20;
 
-/** `booted` overrules the record: a first boot, a reset and a renewal from the ISO leave none that fits. */
+/**
+ * If the record does not match `booted`, the booted release wins. That happens after a first boot, a reset or a renewal
+ * from the ISO.
+ */
 export function readReleases({ meta }: Store, booted: Side): Releases {
   const text = meta.get("releases");
   const stored = text === undefined ? undefined : (JSON.parse(text) as Releases);
-  // No boot menu offers a staged slot: outside a trial it runs only because a renewal wrote that very release.
+  // The boot menu never offers a staged slot. Outside a trial it can only be running because a renewal wrote that same
+  // release.
   const isRenewed = stored?.isStaged === true && stored.good !== booted.slot && meta.get("trial") === undefined;
   if (stored?.slots[booted.slot]?.digest === booted.release.digest && !isRenewed) return stored;
   const slots = { [booted.slot]: booted.release };
@@ -93,7 +97,7 @@ export const withoutFailure = (releases: Releases, { digest }: Installed): Relea
 
 export const withFailure = (releases: Releases, failure: Failed): Releases => ({
   ...releases,
-  failed: [failure, ...withoutFailure(releases, failure.release).failed].slice(0, KEPT_FAILURES),
+  failed: [failure, ...withoutFailure(releases, failure.release).failed].slice(0, MAX_FAILURES),
 });
 
 export function readTrial({ meta }: Store): Trial | undefined {
@@ -104,7 +108,7 @@ export function readTrial({ meta }: Store): Trial | undefined {
 export const writeTrial = ({ meta }: Store, trial: Trial): void => meta.set("trial", JSON.stringify(trial));
 
 /**
- * While it is there, `corium-trial@SLOT.service` runs at a boot of that slot. A release that can't open the database writes
- * into it why. The flag goes as soon as the slot is good.
+ * While this flag file exists, `corium-trial@SLOT.service` runs when that slot boots. A release that cannot open the
+ * database writes the reason into the file. The flag is removed as soon as the slot is marked good.
  */
 export const trialFlag = (stateDir: string, slot: Slot): string => `${stateDir}/state/trial-${slot}`;

@@ -1,18 +1,18 @@
-/** What a node says of its releases. */
+/** Builds the status of a node's running, staged, previous and failed releases. */
 import { otherSlot } from "../../boot/bootenv.ts";
 import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import type { State } from "../../state/open.ts";
 import { answerOf } from "./plan.ts";
 import { readReleases, readTrial, type Side, type Snapshot } from "./records.ts";
 
-const isoOf = (ms: number): string => new Date(ms).toISOString();
-const savedOf = ({ path, atMs, version }: Snapshot) => ({ path, at: isoOf(atMs), version });
+const toIsoTime = (ms: number): string => new Date(ms).toISOString();
+const toSavedFile = ({ path, atMs, version }: Snapshot) => ({ path, at: toIsoTime(atMs), version });
 
 export function reportUpgrade(state: State, booted: Side): UpgradeAnswer {
   const { good, slots, isStaged, failed, snapshots, backup } = readReleases(state, booted);
   const trial = readTrial(state);
   const [kept, other] = [slots[good], slots[otherSlot(good)]];
-  const open = state.operations.running();
+  const runningOperation = state.operations.running();
   const isOnTrial = trial?.to.slot === booted.slot && trial.askedIn !== state.bootId;
   const isFromMenu = booted.slot !== good && !isOnTrial;
   return {
@@ -23,11 +23,15 @@ export function reportUpgrade(state: State, booted: Side): UpgradeAnswer {
       !isFromMenu &&
       other !== undefined &&
       (isStaged ? { target: { ...answerOf(other), state: "staged" } } : { previous: answerOf(other) })),
-    failed: failed.map(({ release, atMs, reason }) => ({ ...answerOf(release), at: isoOf(atMs), reason })),
-    snapshots: snapshots.map(savedOf),
-    ...(backup !== undefined && { backup: savedOf(backup) }),
-    ...((open?.kind === "stage" || open?.kind === "upgrade") && {
-      operation: { id: open.id, kind: open.kind, ...(open.message !== undefined && { message: open.message }) },
+    failed: failed.map(({ release, atMs, reason }) => ({ ...answerOf(release), at: toIsoTime(atMs), reason })),
+    snapshots: snapshots.map(toSavedFile),
+    ...(backup !== undefined && { backup: toSavedFile(backup) }),
+    ...((runningOperation?.kind === "stage" || runningOperation?.kind === "upgrade") && {
+      operation: {
+        id: runningOperation.id,
+        kind: runningOperation.kind,
+        ...(runningOperation.message !== undefined && { message: runningOperation.message }),
+      },
     }),
   };
 }

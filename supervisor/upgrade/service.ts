@@ -1,4 +1,4 @@
-/** A node's upgrades behind one door. */
+/** Provides all upgrade operations of a node through one service. */
 import { fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { beginTrial } from "./begin-trial.ts";
@@ -9,17 +9,20 @@ import { readBooted } from "./slots.ts";
 import { stage } from "./stage.ts";
 import { refuseWhileBusy } from "./standing.ts";
 
-export function createUpgradeService(given: UpgradePorts): UpgradeService {
-  const ports = rememberingVerdict(given);
+export function createUpgradeService(basePorts: UpgradePorts): UpgradeService {
+  const ports = rememberingVerdict(basePorts);
   let isInUse = false;
-  /** Between a bundle's check and the operation that writes it, nobody changes the inbox. */
-  async function alone<T>(work: () => Promise<Result<T, Refusal>>): Promise<Result<T, Refusal>> {
+  /**
+   * Runs one request at a time, so that the inbox cannot change between a bundle's verification and the operation that
+   * writes it.
+   */
+  async function runExclusively<T>(work: () => Promise<Result<T, Refusal>>): Promise<Result<T, Refusal>> {
     if (isInUse) return fail("busy", "a bundle is being sent or checked right now", { hint: "try again in a moment" });
     isInUse = true;
     try {
       const booted = await readBooted(ports);
-      const free = booted.ok ? refuseWhileBusy(ports) : booted;
-      return free.ok ? await work() : free;
+      const idleCheck = booted.ok ? refuseWhileBusy(ports) : booted;
+      return idleCheck.ok ? await work() : idleCheck;
     } finally {
       isInUse = false;
     }
@@ -28,25 +31,25 @@ export function createUpgradeService(given: UpgradePorts): UpgradeService {
     async status() {
       const booted = await readBooted(ports);
       if (!booted.ok) return booted;
-      const { backup, ...answer } = reportUpgrade(ports.state, booted.value);
-      if (backup === undefined) return ok(answer);
-      // Later backups push it out of its folder.
+      const { backup, ...status } = reportUpgrade(ports.state, booted.value);
+      if (backup === undefined) return ok(status);
+      // Later backups may have displaced this one, so check that the file still exists.
       const file = await ports.host.files.stat(backup.path);
-      return ok(file.ok && file.value === null ? answer : { ...answer, backup });
+      return ok(file.ok && file.value === null ? status : { ...status, backup });
     },
     offer: (pieces) =>
-      alone(async () => {
+      runExclusively(async () => {
         const missing = await prepareInbox(ports, pieces);
         return missing.ok ? ok(missing.value.map(({ offset, length }) => [offset, length] as const)) : missing;
       }),
     receive: (offset, bytes, isStream = false) =>
-      alone(async () => {
+      runExclusively(async () => {
         if (isStream) return appendToInbox(ports, offset, bytes);
         if (offset + bytes.length <= (await sizeOfInbox(ports))) return ports.host.large.writeAt(INBOX, offset, bytes);
         return fail("not-offered", "these bytes lie beyond the bundle that was offered", { hint: "offer it again" });
       }),
-    stage: (request) => alone(() => stage(ports, request)),
-    apply: (request) => alone(() => beginTrial(ports, request, false)),
-    rollback: (request) => alone(() => beginTrial(ports, request, true)),
+    stage: (request) => runExclusively(() => stage(ports, request)),
+    apply: (request) => runExclusively(() => beginTrial(ports, request, false)),
+    rollback: (request) => runExclusively(() => beginTrial(ports, request, true)),
   };
 }

@@ -5,8 +5,11 @@ import { findSlots } from "./slots.ts";
 
 const ROOT = { path: "/dev/mapper/corium-root", type: "crypt" };
 
-/** Copies of one installed disk: the same names and UUIDs. `runs`: the number of the partition that carries the root. */
-const disk = (name: string, runs?: number) => ({
+/**
+ * Creates a clone of one installed disk, with the same labels and UUIDs. `rootPartitionNumber` selects the partition
+ * that holds the running root.
+ */
+const disk = (name: string, rootPartitionNumber?: number) => ({
   path: `/dev/${name}`,
   type: "disk",
   children: PARTITIONS.map(({ number, name: partlabel }) => ({
@@ -15,7 +18,7 @@ const disk = (name: string, runs?: number) => ({
     partn: number,
     partlabel,
     partuuid: `uuid-${number}`,
-    children: number === runs ? [ROOT] : [],
+    children: number === rootPartitionNumber ? [ROOT] : [],
   })),
 });
 
@@ -25,12 +28,12 @@ const slotsAmong = (...blockdevices: readonly object[]) =>
     boot: { mode: "disk" },
   });
 
-test("the slots are those of the disk that runs, though a copy of it comes first", async () => {
+test("finds the slots on the running disk even if a clone is listed first", async () => {
   expect(await slotsAmong(disk("sda"), disk("sdb", 5))).toMatchObject({
     value: { B: { root: { path: "/dev/sdb6" }, boot: { path: "/dev/sdb4" } } },
   });
 });
 
-test("where no disk carries the running root, none is guessed", async () => {
+test("fails instead of guessing if no disk holds the running root", async () => {
   expect(await slotsAmong(disk("sda"))).toMatchObject({ error: { code: "no-slot" } });
 });

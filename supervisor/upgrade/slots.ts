@@ -1,4 +1,4 @@
-/** The two slots of the system that runs: what was booted, which one the node keeps to, and their devices. */
+/** Inspects the two A/B slots of the running system: the booted release, the default slot and the slots' devices. */
 import { type BootEnv, encodeSlotEnv, type Slot } from "../../boot/bootenv.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
 import { bootState } from "../../boot/run-bootstate.ts";
@@ -14,37 +14,37 @@ import { readCarriedArguments } from "./look.ts";
 import type { UpgradePorts } from "./model.ts";
 import type { Side } from "./records.ts";
 
-type Booted = Pick<UpgradePorts, "host" | "boot">;
+type BootPorts = Pick<UpgradePorts, "host" | "boot">;
 
-export async function readBooted({ host, boot }: Booted): Promise<Result<Side, AppError>> {
+export async function readBooted({ host, boot }: BootPorts): Promise<Result<Side, AppError>> {
   const { slot, rootHash } = boot;
   if (boot.mode !== "disk" || slot === undefined || rootHash === undefined) {
     return fail("not-installed", "this system runs from a medium, and has no slots", { hint: "boot the newer medium" });
   }
   const text = await host.files.readText(RELEASE_FILE);
   if (!text.ok) return text;
-  const own = ownReleaseSchema.safeParse(parseJson(text.value)).data;
-  if (own === undefined) return fail("no-release", `${RELEASE_FILE} does not say which release this is`);
-  return ok({ slot, release: { ...own, digest: rootHash } });
+  const release = ownReleaseSchema.safeParse(parseJson(text.value)).data;
+  if (release === undefined) return fail("no-release", `${RELEASE_FILE} does not say which release this is`);
+  return ok({ slot, release: { ...release, digest: rootHash } });
 }
 
-export async function readBootEnv({ host, boot }: Booted): Promise<Result<BootEnv, AppError>> {
-  const shown = await bootState(host, boot, { kind: "show" });
-  return shown.ok ? ok(JSON.parse(shown.value) as BootEnv) : shown;
+export async function readBootEnv({ host, boot }: BootPorts): Promise<Result<BootEnv, AppError>> {
+  const output = await bootState(host, boot, { kind: "show" });
+  return output.ok ? ok(JSON.parse(output.value) as BootEnv) : output;
 }
 
 export type SlotDevices = Readonly<Record<"root" | "boot", Pick<BlockNode, "path" | "sizeBytes">>>;
 
-/** The name that the initramfs gives it. */
+/** The initramfs gives the running root device this name. */
 const RUNNING_ROOT = "/dev/mapper/corium-root";
 
 const carriesRoot = (node: BlockNode): boolean => node.path === RUNNING_ROOT || node.children.some(carriesRoot);
 
 /**
- * Found from the root that runs downwards, not by UUID: a copy of this disk in the same machine has the same ones.
- * Of a mirrored system they are the arrays.
+ * Finds the slots' devices by starting from the running root rather than by UUID, because a clone of this disk in the
+ * same machine has the same UUIDs. On a mirrored system the devices are RAID arrays.
  */
-export async function findSlots({ host, boot }: Booted): Promise<Result<Record<Slot, SlotDevices>, AppError>> {
+export async function findSlots({ host, boot }: BootPorts): Promise<Result<Record<Slot, SlotDevices>, AppError>> {
   const tree = await readTree(host);
   if (!tree.ok) return tree;
   const partitions = tree.value.filter(carriesRoot).flatMap(({ children }) => children);
@@ -62,7 +62,10 @@ export async function findSlots({ host, boot }: Booted): Promise<Result<Record<S
   return ok({ A: { root: rootA, boot: bootA }, B: { root: rootB, boot: bootB } });
 }
 
-export async function linkSlots({ host }: Booted, slots: Record<Slot, SlotDevices>): Promise<Result<void, AppError>> {
+export async function linkSlots(
+  { host }: BootPorts,
+  slots: Record<Slot, SlotDevices>,
+): Promise<Result<void, AppError>> {
   for (const slot of ["A", "B"] as const) {
     for (const kind of ["root", "boot"] as const) {
       const linked = await host.files.symlink(slots[slot][kind].path, slotLink(kind, slot));
@@ -72,9 +75,9 @@ export async function linkSlots({ host }: Booted, slots: Record<Slot, SlotDevice
   return ok(undefined);
 }
 
-/** Last of all: without this file GRUB can't load the slot. */
+/** Writes the slot's slot.env. Call this last, because GRUB cannot boot the slot without this file. */
 export async function writeSlotEnv(
-  ports: Booted,
+  ports: BootPorts,
   { boot }: SlotDevices,
   { version, digest, hashOffsetBytes }: Release,
 ): Promise<Result<void, AppError>> {
@@ -86,9 +89,9 @@ export async function writeSlotEnv(
   );
 }
 
-/** The record says what was written; this asks the slot itself. */
+/** Checks the slot's own slot.env, because the database records only what was written to it. */
 export async function checkSlotHolds(
-  ports: Booted,
+  ports: BootPorts,
   slot: Slot,
   { version, digest }: Installed,
 ): Promise<Result<void, AppError>> {

@@ -1,6 +1,6 @@
 /**
- * What a new release may change, kept by the old one before it boots: the rendered files, the record of them, and a copy of the
- * database. The way back puts the first two back. The database is never rewound; its copy is for whoever has to mend one.
+ * Saves what a new release may change before it boots: the rendered files, their record and a copy of the database. A
+ * rollback restores the first two. The database is never rolled back, and its copy exists only for manual repair.
  */
 import { expectedNode } from "../../apply/expected.ts";
 import { missingMount, NOT_MOUNTED } from "../../apply/undo/undo.ts";
@@ -20,22 +20,25 @@ import type { NodePorts, UpgradePorts } from "./model.ts";
 import { type Trial, writeReleases } from "./records.ts";
 import type { InService, NodeSlots } from "./standing.ts";
 
-const KEPT_SNAPSHOTS = 3;
-/** Room on the state partition that is left to the database. */
-const SPARED_BYTES = 64 * 1024 * 1024;
+const MAX_SNAPSHOTS = 3;
+/** This much space on the state partition stays free for the database. */
+const RESERVED_BYTES = 64 * 1024 * 1024;
 
-interface Kept {
+interface SnapshotContent {
   readonly baseline: Baseline;
-  /** The record of the last render, in `meta`. */
+  /** The record of the last render, from the `meta` table. */
   readonly rendered: string | undefined;
-  /** Their content in base64; without: it was absent. */
+  /** The rendered files with their content in base64. An entry without content means that the file did not exist. */
   readonly files: readonly (Pick<RenderedFile, "path"> & Partial<RenderedFile>)[];
 }
 
-/** Written last: a folder without it is no snapshot. */
-const keptFile = (folder: string): string => `${folder}/files.json`;
+/** This file is written last, so a directory without it is not a complete snapshot. */
+const contentFilePath = (directory: string): string => `${directory}/files.json`;
 
-/** Below an empty mount point files would be taken for absent, and what is put back there is covered by the mount. */
+/**
+ * Fails if a data disk that a trial may change is not mounted. Files under the bare mount point would look absent, and
+ * files restored there would later be hidden by the mount.
+ */
 export async function checkMounted(
   { host }: NodePorts,
   { baseline, document }: InService,
@@ -47,12 +50,12 @@ export async function checkMounted(
   return fail(NOT_MOUNTED, `${missing.value} is not mounted, and holds what a trial may change`);
 }
 
-async function readKept(ports: NodePorts, node: InService): Promise<Result<Kept, AppError>> {
+async function readSnapshotContent(ports: NodePorts, node: InService): Promise<Result<SnapshotContent, AppError>> {
   const [{ host, state }, { baseline, document }] = [ports, node];
   const mounted = await checkMounted(ports, node);
   if (!mounted.ok) return mounted;
   const expected = expectedNode({ document, node: baseline, owned: state.owned.list() }).files;
-  const files: Kept["files"][number][] = [];
+  const files: SnapshotContent["files"][number][] = [];
   for (const path of [...Object.keys(baseline.rendered), unitFile(unitOf(document))]) {
     const stat = await host.files.stat(path);
     if (!stat.ok) return stat;
@@ -73,47 +76,49 @@ async function readKept(ports: NodePorts, node: InService): Promise<Result<Kept,
   return ok({ baseline, rendered: state.meta.get("rendered"), files });
 }
 
-/** Returns its folder. A retry on a node that has not changed finds its snapshot there. */
+/** Returns the snapshot's directory. A retry on an unchanged node reuses the existing snapshot. */
 export async function takeSnapshot(ports: UpgradePorts, node: NodeSlots): Promise<Result<string, AppError>> {
   const { host, paths, state } = ports;
-  const kept = await readKept(ports, node);
-  if (!kept.ok) return kept;
-  const text = JSON.stringify(kept.value);
+  const saved = await readSnapshotContent(ports, node);
+  if (!saved.ok) return saved;
+  const text = JSON.stringify(saved.value);
   const { version, digest } = node.booted.release;
-  const all = `${paths.stateDir}/state/snapshots`;
-  const path = `${all}/${version}-${sha256Of(digest + text).slice(0, 8)}`;
-  const there = await host.files.readText(keptFile(path));
-  const known = node.releases.snapshots.find((each) => each.path === path && there.ok && there.value === text);
-  if (known === undefined) {
+  const snapshotsDirectory = `${paths.stateDir}/state/snapshots`;
+  const path = `${snapshotsDirectory}/${version}-${sha256Of(digest + text).slice(0, 8)}`;
+  const existingText = await host.files.readText(contentFilePath(path));
+  const existing = node.releases.snapshots.find(
+    (each) => each.path === path && existingText.ok && existingText.value === text,
+  );
+  if (existing === undefined) {
     const copied = await copyDatabase(ports, path);
-    const written = copied.ok ? await host.files.write(keptFile(path), text, { mode: 0o600 }) : copied;
+    const written = copied.ok ? await host.files.write(contentFilePath(path), text, { mode: 0o600 }) : copied;
     if (!written.ok) return written;
   }
   const others = node.releases.snapshots.filter((each) => each.path !== path);
-  const snapshots = [known ?? { path, atMs: host.clock.nowMs(), version }, ...others].slice(0, KEPT_SNAPSHOTS);
+  const snapshots = [existing ?? { path, atMs: host.clock.nowMs(), version }, ...others].slice(0, MAX_SNAPSHOTS);
   writeReleases(state, { ...node.releases, snapshots });
-  const names = await host.files.list(all);
-  for (const folder of (names.ok ? names.value : []).map((name) => `${all}/${name}`)) {
-    if (!snapshots.some((each) => each.path === folder)) await host.files.remove(folder, { recursive: true });
+  const names = await host.files.list(snapshotsDirectory);
+  for (const directory of (names.ok ? names.value : []).map((name) => `${snapshotsDirectory}/${name}`)) {
+    if (!snapshots.some((each) => each.path === directory)) await host.files.remove(directory, { recursive: true });
   }
   return ok(path);
 }
 
-async function copyDatabase({ host, paths, state }: UpgradePorts, folder: string): Promise<Result<void, AppError>> {
+async function copyDatabase({ host, paths, state }: UpgradePorts, directory: string): Promise<Result<void, AppError>> {
   const database = await host.files.stat(paths.database);
   if (!database.ok) return database;
   const free = await host.large.freeBytes(paths.stateDir);
   if (!free.ok) return free;
-  const needed = (database.value?.sizeBytes ?? 0) + SPARED_BYTES;
+  const needed = (database.value?.sizeBytes ?? 0) + RESERVED_BYTES;
   if (free.value < needed) {
     const message = `${paths.stateDir} has ${formatSize(free.value)} free, and a snapshot needs ${formatSize(needed)}`;
     return fail("no-room", message, { hint: "keep backups on another disk" });
   }
-  const emptied = await host.files.remove(folder, { recursive: true });
-  const made = emptied.ok ? await host.files.mkdir(folder, { mode: 0o700 }) : emptied;
-  if (!made.ok) return made;
+  const emptied = await host.files.remove(directory, { recursive: true });
+  const created = emptied.ok ? await host.files.mkdir(directory, { mode: 0o700 }) : emptied;
+  if (!created.ok) return created;
   try {
-    state.snapshotTo(`${folder}/corium.db`);
+    state.snapshotTo(`${directory}/corium.db`);
     return ok(undefined);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
@@ -121,42 +126,44 @@ async function copyDatabase({ host, paths, state }: UpgradePorts, folder: string
   }
 }
 
-/** Puts back the files that differ, and then the record of them. May be run again after a cut at any point. */
+/**
+ * Restores the files that differ and then their record. This is safe to run again after an interruption at any point.
+ */
 export async function restoreSnapshot(
   ports: NodePorts,
-  { snapshot: folder, from }: Trial,
+  { snapshot: directory, from }: Trial,
   { baseline, document }: InService,
 ): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   const warn = (message: string) =>
     void state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-back", severity: "warning", message });
-  const text = await host.files.readText(keptFile(folder), { maxBytes: SPARED_BYTES });
+  const text = await host.files.readText(contentFilePath(directory), { maxBytes: RESERVED_BYTES });
   if (!text.ok && text.error.code !== "ENOENT") return text;
   if (!text.ok) {
-    warn(`${folder} is gone, so the files stay as the other release rendered them`);
+    warn(`${directory} is gone, so the files stay as the other release rendered them`);
     state.baseline.set({ ...baseline, k0sVersion: from.release.k0sVersion });
     return ok(undefined);
   }
-  const kept = JSON.parse(text.value) as Kept;
-  const added = Object.keys(baseline.rendered).filter((path) => !(path in kept.baseline.rendered));
-  const all: Kept["files"] = [...kept.files, ...added.map((path) => ({ path }))];
+  const saved = JSON.parse(text.value) as SnapshotContent;
+  const added = Object.keys(baseline.rendered).filter((path) => !(path in saved.baseline.rendered));
+  const all: SnapshotContent["files"] = [...saved.files, ...added.map((path) => ({ path }))];
   const differing: WantedFile[] = [];
   for (const { content, mode = 0o600, ...file } of all) {
     const found = await host.files.read(file.path);
     if (!found.ok && found.error.code !== "ENOENT") return found;
     const isSame = (found.ok ? Buffer.from(found.value).toString("base64") : undefined) === content;
-    // A try that was cut may have written these, and told nobody.
+    // An interrupted attempt may have restored these files without notifying the services that use them.
     const wasRendered =
-      file.path === unitFile(unitOf(document)) || baseline.rendered[file.path] !== kept.baseline.rendered[file.path];
+      file.path === unitFile(unitOf(document)) || baseline.rendered[file.path] !== saved.baseline.rendered[file.path];
     if (isSame && !wasRendered) continue;
     differing.push(content === undefined ? file : { ...file, mode, content: Buffer.from(content, "base64") });
   }
   const changed = await changeParts({ host, reason: "recovery", warn }, differing);
   if (!changed.ok) return changed;
   state.transaction(() => {
-    state.baseline.set(kept.baseline);
-    if (kept.rendered === undefined) state.meta.remove("rendered");
-    else state.meta.set("rendered", kept.rendered);
+    state.baseline.set(saved.baseline);
+    if (saved.rendered === undefined) state.meta.remove("rendered");
+    else state.meta.set("rendered", saved.rendered);
   });
   return ok(undefined);
 }

@@ -1,6 +1,7 @@
 /**
- * Staging: a bundle is checked whole, and only then written to the slot that the node does not keep to. RAUC marks that slot
- * bad before its first byte, and it is recorded as staged after its last: a cut in between leaves a slot that nothing starts.
+ * Stages a release: verifies the whole bundle and only then writes it to the inactive slot. RAUC marks that slot bad
+ * before the first byte, and it is recorded as staged after the last, so an interruption leaves a slot that is never
+ * booted.
  */
 import { judgeRelease } from "../../lib/bundle/judge.ts";
 import type { Release } from "../../lib/bundle/model.ts";
@@ -27,7 +28,7 @@ const STEPS = {
   verify: { id: "stage:verify", title: "read it back" },
 } as const;
 
-interface Checked {
+interface CheckedBundle {
   readonly release: Release;
   readonly slots: Record<Slot, SlotDevices>;
   readonly plan: UpgradePlan;
@@ -50,13 +51,13 @@ export async function stage(ports: InboxPorts, request: StageBody & Asking): Pro
     if (!run.ok) return busy(run.error);
     return ok({ operation: run.value.id, ended: fetchAndStage(ports, node.value, { ...request, url }, run.value) });
   }
-  const checked = await check(ports, node.value, request);
+  const checked = await checkBundleFits(ports, node.value, request);
   if (!checked.ok) return checked;
   const { plan, isStaged } = checked.value;
   if (isDryRun || isStaged) return ok({ plan, ended: Promise.resolve() });
   const run = beginRun(ports, "stage", requester, [STEPS.write, STEPS.verify]);
   if (!run.ok) return busy(run.error);
-  return ok({ plan, operation: run.value.id, ended: write(ports, node.value, checked.value, run.value) });
+  return ok({ plan, operation: run.value.id, ended: writeToSlot(ports, node.value, checked.value, run.value) });
 }
 
 async function fetchAndStage(
@@ -67,28 +68,32 @@ async function fetchAndStage(
 ): Promise<void> {
   const fetched = await run.step(STEPS.download, () => download(ports, request.url, run.report));
   run.report(undefined);
-  const checked = fetched.ok ? await run.step(STEPS.check, () => check(ports, node, request)) : fetched;
-  if (!checked.ok) return failed(run, checked.error);
-  return request.isDryRun || checked.value.isStaged ? run.succeed() : write(ports, node, checked.value, run);
+  const checked = fetched.ok ? await run.step(STEPS.check, () => checkBundleFits(ports, node, request)) : fetched;
+  if (!checked.ok) return failOperation(run, checked.error);
+  return request.isDryRun || checked.value.isStaged ? run.succeed() : writeToSlot(ports, node, checked.value, run);
 }
 
-const failed = (run: Run, error: AppError): void =>
+const failOperation = (run: Run, error: AppError): void =>
   run.fail(formatError(error), { kind: "stage-failed", severity: "error", message: error.message });
 
-/** Writes nothing. */
-async function check(ports: InboxPorts, node: NodeSlots, consent: StageBody): Promise<Result<Checked, AppError>> {
+/** Verifies the bundle and checks that its release fits this node, without writing anything. */
+async function checkBundleFits(
+  ports: InboxPorts,
+  node: NodeSlots,
+  consent: StageBody,
+): Promise<Result<CheckedBundle, AppError>> {
   const { booted, other, releases, baseline, document } = node;
   const bundle = await ports.checkInbox();
   if (!bundle.ok) return bundle;
   const { release, documentSchema } = bundle.value;
-  const fits = judgeRelease({
+  const compatible = judgeRelease({
     running: booted.release,
     offered: release,
     datastoreK0s: datastoreK0sOf(node),
     failed: releases.failed.map(({ release: { digest }, reason }) => ({ digest, reason })),
     consent,
   });
-  if (!fits.ok) return fits;
+  if (!compatible.ok) return compatible;
   const details = documentRefusals(baseline.document.text, documentSchema);
   if (details.length > 0) {
     const hint = "change these with `cctl apply` first";
@@ -100,9 +105,9 @@ async function check(ports: InboxPorts, node: NodeSlots, consent: StageBody): Pr
     ["root", release.rootBytes],
     ["boot", release.bootBytes],
   ] as const) {
-    const has = slots.value[other.slot][kind].sizeBytes;
-    if (has >= bytes) continue;
-    const message = `release ${release.version} needs ${formatSize(bytes)} of a ${kind} partition, and this disk's has ${formatSize(has)}`;
+    const partitionBytes = slots.value[other.slot][kind].sizeBytes;
+    if (partitionBytes >= bytes) continue;
+    const message = `release ${release.version} needs ${formatSize(bytes)} of a ${kind} partition, and this disk's has ${formatSize(partitionBytes)}`;
     return fail("no-room", message, { hint: "make a backup, install the newer ISO, and restore" });
   }
   const overwritten = releases.isStaged ? undefined : other.release;
@@ -114,7 +119,12 @@ async function check(ports: InboxPorts, node: NodeSlots, consent: StageBody): Pr
   return ok({ release, slots: slots.value, plan, isStaged });
 }
 
-async function write(ports: UpgradePorts, node: NodeSlots, { release, slots }: Checked, run: Run): Promise<void> {
+async function writeToSlot(
+  ports: UpgradePorts,
+  node: NodeSlots,
+  { release, slots }: CheckedBundle,
+  run: Run,
+): Promise<void> {
   const { host, state } = ports;
   const { slot } = node.other;
   const written = await run.step(STEPS.write, async () => {
@@ -123,13 +133,13 @@ async function write(ports: UpgradePorts, node: NodeSlots, { release, slots }: C
     const linked = await linkSlots(ports, slots);
     return linked.ok ? installBundle(host, INBOX) : linked;
   });
-  if (!written.ok) return failed(run, written.error);
+  if (!written.ok) return failOperation(run, written.error);
   const verified = await run.step(STEPS.verify, async () => {
     run.report(undefined);
     const read = await readRootBack(host, slots[slot].root.path, release);
     return read.ok ? writeSlotEnv(ports, slots[slot], release) : read;
   });
-  if (!verified.ok) return failed(run, verified.error);
+  if (!verified.ok) return failOperation(run, verified.error);
   writeReleases(state, withSlot(node.releases, slot, release));
   run.succeed({ kind: "staged", severity: "info", message: `release ${release.version} is staged in slot ${slot}` });
 }

@@ -1,4 +1,4 @@
-/** Where a node stands when it is asked to stage or start a release, and whether it may now. */
+/** Reads the node's slot state when it is asked to stage or start a release, and checks whether it may do so now. */
 import { otherSlot, type Slot } from "../../boot/bootenv.ts";
 import { type Installed, k0sStep } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
@@ -18,7 +18,7 @@ export interface InService {
 export interface NodeSlots extends InService {
   readonly booted: Side;
   readonly releases: Releases;
-  /** The slot that the node does not keep to, and what it holds. */
+  /** The slot that is not marked good, and the release it holds. */
   readonly other: { readonly slot: Slot; readonly release: Installed | undefined };
 }
 
@@ -48,8 +48,8 @@ export function readInService({ state, parse }: NodePorts): Result<InService, Ap
 export async function readNodeSlots(ports: UpgradePorts): Promise<Result<NodeSlots, Refusal>> {
   const booted = await readBooted(ports);
   if (!booted.ok) return booted;
-  const free = refuseWhileBusy(ports);
-  const node = free.ok ? readInService(ports) : free;
+  const idleCheck = refuseWhileBusy(ports);
+  const node = idleCheck.ok ? readInService(ports) : idleCheck;
   if (!node.ok) return node;
   const env = await readBootEnv(ports);
   if (!env.ok) return env;
@@ -59,11 +59,17 @@ export async function readNodeSlots(ports: UpgradePorts): Promise<Result<NodeSlo
   return ok({ ...node.value, booted: booted.value, releases, other: { slot, release } });
 }
 
-/** A controller's datastore was last written by the k0s that it is recorded with, or by the one that it keeps to. */
+/**
+ * Returns the k0s version that last wrote a controller's datastore: that of the good slot, or else the one in the
+ * baseline. Returns undefined for a worker.
+ */
 export const datastoreK0sOf = ({ document, baseline, releases }: NodeSlots): string | undefined =>
   document.role === "worker" ? undefined : (releases.slots[releases.good]?.k0sVersion ?? baseline.k0sVersion);
 
-/** The boot menu and a renewal from the outside ask nobody whether the k0s that they bring may open the datastore. */
+/**
+ * Fails if the booted k0s is of an older minor version than the one that wrote the datastore. The boot menu and a
+ * renewal from live media bypass the usual upgrade checks.
+ */
 export async function refuseOlderK0s(ports: NodePorts): Promise<Result<void, AppError>> {
   const [baseline, booted] = [ports.state.baseline.get(), await readBooted(ports)];
   if (baseline === undefined || !booted.ok || k0sStep(baseline, booted.value.release) >= 0) return ok(undefined);
@@ -74,8 +80,9 @@ export async function refuseOlderK0s(ports: NodePorts): Promise<Result<void, App
 }
 
 /**
- * At the daemon's start. The previous release runs because somebody chose it in the boot menu, or because a renewal wrote that very
- * release and made it good; only the boot environment tells which.
+ * Runs at daemon startup and updates the releases record after a renewal. The previous release may be running because
+ * it was chosen in the boot menu, or because a renewal wrote that same release and marked it good. Only the boot
+ * environment shows which.
  */
 export async function noteRenewal(ports: NodePorts): Promise<void> {
   const { state } = ports;

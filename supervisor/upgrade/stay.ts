@@ -1,4 +1,4 @@
-/** The end of a trial whose slot is marked good. */
+/** Finishes a trial boot whose slot has been marked good. */
 import { lt } from "semver";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 import type { Outcome } from "../../state/operations.ts";
@@ -18,27 +18,31 @@ import {
 } from "./records.ts";
 import { STEPS } from "./steps.ts";
 
-/** `trouble`: the slot had to be marked good before gate B, which it then did not pass. */
-export async function stay(ports: NodePorts, trial: Trial, run: Run, trouble: AppError | undefined): Promise<void> {
+/** `gateFailure` is set if the slot had to be marked good before gate B and then failed that gate. */
+export async function stay(ports: NodePorts, trial: Trial, run: Run, gateFailure: AppError | undefined): Promise<void> {
   const { host, paths, state } = ports;
   const { from, to, isRollback } = trial;
   await dropColdCopy(host, trial.operation);
   await emptyInbox(ports);
-  const kept = { ...withoutFailure(readReleases(state, to), to.release), good: to.slot, isStaged: false };
-  const isGivenUp = isRollback || lt(to.release.version, from.release.version);
+  const releases = { ...withoutFailure(readReleases(state, to), to.release), good: to.slot, isStaged: false };
+  const isOldReleaseAbandoned = isRollback || lt(to.release.version, from.release.version);
   const reason = `it was left by a ${isRollback ? "rollback" : "downgrade"}`;
-  const left = { release: from.release, atMs: host.clock.nowMs(), reason };
-  const message = `release ${to.release.version} ${trouble === undefined ? "is marked good" : `has to stay, although ${trouble.message}`}`;
-  const outcome: Outcome = trouble === undefined ? { phase: "succeeded" } : { phase: "failed", failureReason: message };
+  const abandoned = { release: from.release, atMs: host.clock.nowMs(), reason };
+  const message = `release ${to.release.version} ${gateFailure === undefined ? "is marked good" : `has to stay, although ${gateFailure.message}`}`;
+  const outcome: Outcome =
+    gateFailure === undefined ? { phase: "succeeded" } : { phase: "failed", failureReason: message };
   state.transaction(() => {
-    writeReleases(state, isGivenUp ? withFailure(kept, left) : kept);
+    writeReleases(state, isOldReleaseAbandoned ? withFailure(releases, abandoned) : releases);
     state.meta.remove("trial");
-    run.end(outcome, { kind: "upgraded", severity: trouble === undefined ? "info" : "error", message });
+    run.end(outcome, { kind: "upgraded", severity: gateFailure === undefined ? "info" : "error", message });
   });
   await host.files.remove(trialFlag(paths.stateDir, to.slot));
 }
 
-/** At the daemon's start. A trial whose slot is good before gate B takes its flag away, and no unit goes on with it after a restart. */
+/**
+ * Runs at daemon startup. A trial whose slot is marked good before gate B removes its flag file, so no unit resumes it
+ * after a reboot and it must be finished here.
+ */
 export async function endKeptTrial(ports: NodePorts): Promise<void> {
   const { host, paths, state } = ports;
   const trial = readTrial(state);

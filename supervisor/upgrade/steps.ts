@@ -1,6 +1,9 @@
 import { RENDER_STEPS } from "../../apply/rerender/model.ts";
 
-/** The steps of an operation `upgrade`: those up to the restart are taken by the release that runs, the rest by the one on trial. */
+/**
+ * Defines the steps of the `upgrade` operation. The running release executes those up to the reboot, and the release on
+ * trial executes the rest.
+ */
 export const STEPS = {
   backup: { id: "upgrade:backup", title: "make a backup, the way back over a minor version of k0s" },
   snapshot: { id: "upgrade:snapshot", title: "keep what the other release may change" },
@@ -13,5 +16,5 @@ export const STEPS = {
 
 const { snapshot, arm, reboot, gateA, gateB, good } = STEPS;
 
-/** Without the backup, which few upgrades begin with. */
+/** The usual steps of an upgrade. Only a few upgrades start with the additional backup step. */
 export const ALL_STEPS = [snapshot, arm, reboot, gateA, ...RENDER_STEPS, gateB, good];

@@ -1,4 +1,7 @@
-/** `corium trial`: the one boot of a release on trial. When this program fails, its unit restarts the machine. */
+/**
+ * Entry point of `corium trial`, which supervises a release's single trial boot. If this program fails, its systemd
+ * unit reboots the machine.
+ */
 import { parseDocument } from "../../config/load.ts";
 import { realNotify } from "../../lib/host/notify.ts";
 import { realHost } from "../../lib/host/real.ts";
@@ -15,9 +18,11 @@ import { trialFlag } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { carryOutTrial } from "./trial.ts";
 
-const ALIVE_EVERY_MS = 10_000;
-/** Until it says READY the unit has a time to start in, afterwards a watchdog. */
-const ALIVE = "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=180000000";
+const KEEPALIVE_INTERVAL_MS = 10_000;
+/**
+ * The message resets both timers: the unit's start timeout applies until it reports READY, and its watchdog afterwards.
+ */
+const KEEPALIVE = "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=180000000";
 
 export const trialCommand: Command = async (argv, io) => {
   const paths = nodePaths();
@@ -30,24 +35,24 @@ export const trialCommand: Command = async (argv, io) => {
   const flag = trialFlag(paths.stateDir, boot.slot);
   const notify = realNotify(io.env["NOTIFY_SOCKET"]);
   const openGate = (): void => notify("READY=1");
-  setInterval(() => notify(ALIVE), ALIVE_EVERY_MS);
-  const tryOut = async (): Promise<string | undefined> => {
+  setInterval(() => notify(KEEPALIVE), KEEPALIVE_INTERVAL_MS);
+  const runTrial = async (): Promise<string | undefined> => {
     const state = openState(paths);
     if (!state.ok) return state.error.message;
     const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions });
-    const end = await carryOutTrial({ host, paths, state: state.value, version, parse, boot, openGate });
-    if (end === "going-back") await aborted(io.signal);
+    const outcome = await carryOutTrial({ host, paths, state: state.value, version, parse, boot, openGate });
+    if (outcome === "going-back") await aborted(io.signal);
     return undefined;
   };
-  // Somebody who restarts the machine ends the trial, and is not waited for.
-  const failure = await Promise.race([tryOut(), aborted(io.signal)]).catch((thrown: unknown) => String(thrown));
+  // A manual reboot ends the trial immediately, without waiting for it to finish.
+  const failure = await Promise.race([runTrial(), aborted(io.signal)]).catch((thrown: unknown) => String(thrown));
   if (typeof failure === "string") {
     io.err(`corium trial: ${failure}\n`);
     const env = await readBootEnv({ host, boot });
-    // A restart helps only where it leads to the other slot: else it would be one after another.
+    // Fail, and so reboot, only if that boots the other slot. Otherwise the machine would reboot in a loop.
     if (!env.ok || env.value.good !== boot.slot) {
-      const noted = await host.files.write(flag, `its program failed: ${failure}`, { mode: 0o600 });
-      if (!noted.ok) io.err(`corium trial: ${formatError(noted.error)}\n`);
+      const written = await host.files.write(flag, `its program failed: ${failure}`, { mode: 0o600 });
+      if (!written.ok) io.err(`corium trial: ${formatError(written.error)}\n`);
       return 1;
     }
   }

@@ -7,13 +7,14 @@ import { DATASTORE, NEW, NEXT_MINOR, OLD, releaseOf, TwoSlots } from "../../test
 import { holdPath } from "../node/k0s-hold.ts";
 import { readTrial, writeTrial } from "./records.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const QUICK = { leastSleepMs: 60_000 };
 const onTrial = (health: Partial<Health>) => (release: Release) => (release === OLD ? {} : health);
-const endOf = (node: TwoSlots): string => `${node.last()?.phase}: ${node.last()?.failureReason}`;
-const versionsOfK0s = (node: TwoSlots): readonly string[] => node.k0sStarts.map(({ release }) => release.version);
+const describeOutcome = (node: TwoSlots): string => `${node.last()?.phase}: ${node.last()?.failureReason}`;
+const startedReleaseVersions = (node: TwoSlots): readonly string[] =>
+  node.k0sStarts.map(({ release }) => release.version);
 
 async function statusOf(node: TwoSlots) {
   const status = await node.service().status();
@@ -21,7 +22,7 @@ async function statusOf(node: TwoSlots) {
   return status.value;
 }
 
-/** Once: right after a call that begins like this, while `when` holds. */
+/** Kills the node once, right after the first call that starts with `name` while `when` is true. */
 function dieAfter(node: TwoSlots, name: string, when = () => true): void {
   node.onCall = () => {
     if (!when() || node.host.calls.at(-1)?.startsWith(name) !== true) return;
@@ -30,7 +31,7 @@ function dieAfter(node: TwoSlots, name: string, when = () => true): void {
   };
 }
 
-describe("the gates", () => {
+describe("the health gates of a trial boot", () => {
   test.each<[Partial<Health>, string]>([
     [{ hasApi: false }, "the API does not answer"],
     [{ hostname: "localhost" }, "the node is called localhost, not n1"],
@@ -44,13 +45,13 @@ describe("the gates", () => {
     [{ apiRestarts: 5 }, "the API ends and is started again and again"],
     [{ takesConfig: false }, "spec.x is gone"],
     [{ panics: true }, "it did not boot as far as its program"],
-  ])("with %j the new k0s never starts", async (health, why) => {
+  ])("with %j, gate A fails and the new k0s never starts", async (health, expectedReason) => {
     const node = Object.assign(new TwoSlots(QUICK), { ails: onTrial(health) });
     const before = node.files();
     await node.upgrade(NEW);
-    expect(endOf(node)).toStartWith("rolled-back: back on 1.0.0, since 1.1.0 failed its trial");
-    expect(endOf(node)).toContain(why);
-    expect([versionsOfK0s(node), node.files()]).toEqual([["1.0.0", "1.0.0"], before]);
+    expect(describeOutcome(node)).toStartWith("rolled-back: back on 1.0.0, since 1.1.0 failed its trial");
+    expect(describeOutcome(node)).toContain(expectedReason);
+    expect([startedReleaseVersions(node), node.files()]).toEqual([["1.0.0", "1.0.0"], before]);
     expect((await node.stage(NEW))?.code).toBe("failed-before");
   });
 
@@ -61,18 +62,20 @@ describe("the gates", () => {
     [{ hasPodNetwork: false }, "2 pods that ran before do not run: default/web-0 has not started since the boot"],
     [{ waitingPods: 1 }, "1 pod that ran before does not run: default/web-0 has CrashLoopBackOff"],
     [{ listsPods: false }, "the pods of this node can't be listed"],
-  ])("with %j gate B is not passed", async (health, why) => {
+  ])("with %j, gate B fails", async (health, expectedReason) => {
     const node = Object.assign(new TwoSlots(QUICK), { ails: onTrial(health) });
     await node.upgrade(NEW);
-    expect(versionsOfK0s(node)).toEqual(["1.0.0", "1.1.0", "1.0.0"]);
-    expect((await statusOf(node)).failed).toMatchObject([{ version: "1.1.0", reason: expect.stringContaining(why) }]);
+    expect(startedReleaseVersions(node)).toEqual(["1.0.0", "1.1.0", "1.0.0"]);
+    expect((await statusOf(node)).failed).toMatchObject([
+      { version: "1.1.0", reason: expect.stringContaining(expectedReason) },
+    ]);
   });
 
   test("gate B reads every page of the pod list", async () => {
     const node = new TwoSlots(QUICK);
     node.ails = (release) => ({ pods: 230, waitingPods: release === OLD ? 0 : 230 });
     await node.upgrade(NEW);
-    expect(endOf(node)).toContain("230 pods that ran before do not run");
+    expect(describeOutcome(node)).toContain("230 pods that ran before do not run");
   });
 
   test("a CronJob that starts a pod every minute does not fail gate B", async () => {
@@ -82,11 +85,11 @@ describe("the gates", () => {
     expect(node.running).toEqual(NEW);
   });
 
-  test("a dead kubelet fails gate B on a Node that was not ready before, but reported", async () => {
+  test("a dead kubelet fails gate B if it was reporting before, even though the Node was not ready", async () => {
     const node = new TwoSlots(QUICK);
     node.ails = (release) => ({ isReady: false, pods: 0, hasKubelet: release === OLD });
     await node.upgrade(NEW);
-    expect(endOf(node)).toContain("the kubelet has not reported since this boot");
+    expect(describeOutcome(node)).toContain("the kubelet has not reported since this boot");
   });
 
   test("a kubelet that was dead before does not count against the release, nor do its pods", async () => {
@@ -100,7 +103,7 @@ describe("the gates", () => {
     [{ hasPodNetwork: false }, "default/web-0 has not started since the boot"],
     [{ waitingPods: 1 }, "default/web-0 has CrashLoopBackOff"],
     [{ startsJob: true, pods: 2 }, "succeeded"],
-  ])("from the record of a release that lists only waiting pods, %j ends with: %s", async (health, end) => {
+  ])("with a record from a release that lists only waiting pods, %j ends with: %s", async (health, end) => {
     const node = Object.assign(new TwoSlots(QUICK), { ails: onTrial(health) });
     node.onCall = () => {
       const trial = readTrial(node.state);
@@ -109,17 +112,17 @@ describe("the gates", () => {
       writeTrial(node.state, { ...trial, before: { ...trial.before, cluster: { waitingPods: [] } } });
     };
     await node.upgrade(NEW);
-    expect([node.onCall, endOf(node)]).toEqual([undefined, expect.stringContaining(end)]);
+    expect([node.onCall, describeOutcome(node)]).toEqual([undefined, expect.stringContaining(end)]);
   });
 
-  test("pods that could not be listed before an upgrade were taken for running, and their waits blamed on the release", async () => {
+  test("waiting pods are not blamed on the release if pods could not be listed before the upgrade", async () => {
     const node = new TwoSlots(QUICK);
     node.ails = (release) => (release === OLD ? { listsPods: false } : { waitingPods: 2 });
     await node.upgrade(NEW);
     expect(await statusOf(node)).toMatchObject({ running: { version: "1.1.0" }, failed: [] });
   });
 
-  test("what did not work before is not asked for, an API that is turned off included", async () => {
+  test("anything that did not work before is not required, including a disabled API", async () => {
     const node = new TwoSlots(QUICK);
     node.ails = () => ({ hasApi: false, hasRoute: false, isReady: false, waitingPods: 2, problems: ["no driver"] });
     await node.upgrade(NEW);
@@ -129,46 +132,49 @@ describe("the gates", () => {
   test.each([
     [300, NEW],
     [120, OLD],
-  ])("a route that comes after 200 s, with %d s to settle", async (settleSeconds, ends) => {
-    const node = new TwoSlots({ leastSleepMs: 20_000 });
-    node.ails = (release, sinceMs) => ({ hasRoute: release === OLD || sinceMs > 200_000 });
-    await node.stage(NEW);
-    await node.start("apply", { settleSeconds });
-    expect(node.running).toEqual(ends);
-    expect(node.k0sStarts.filter(({ release, atMs }) => release !== OLD && atMs <= 200_000)).toEqual([]);
-  });
+  ])(
+    "a route that appears after 200 s passes only if the settle time of %d s is long enough",
+    async (settleSeconds, expectedRelease) => {
+      const node = new TwoSlots({ leastSleepMs: 20_000 });
+      node.ails = (release, sinceMs) => ({ hasRoute: release === OLD || sinceMs > 200_000 });
+      await node.stage(NEW);
+      await node.start("apply", { settleSeconds });
+      expect(node.running).toEqual(expectedRelease);
+      expect(node.k0sStarts.filter(({ release, atMs }) => release !== OLD && atMs <= 200_000)).toEqual([]);
+    },
+  );
 
-  test("the steady minute begins anew after a lack", async () => {
+  test("the one-minute stability period restarts after a regression", async () => {
     const node = new TwoSlots();
     node.ails = (release, sinceMs) => ({ isReady: release === OLD || sinceMs < 50_000 || sinceMs > 55_000 });
     await node.upgrade(NEW);
     expect([node.running, node.host.clock.monotonicMs()]).toEqual([NEW, 56_000 + 60_000]);
   });
 
-  test("an etcd controller stays on the next minor version although gate B fails, and says so", async () => {
+  test("an etcd controller keeps the next minor version although gate B fails, and reports that", async () => {
     const node = Object.assign(new TwoSlots({ ...QUICK, kind: "etcd" }), { ails: onTrial({ k0sLoops: true }) });
     await node.upgrade(NEXT_MINOR);
-    expect(endOf(node)).toStartWith("failed: release 1.1.0 has to stay, although k0s ends");
+    expect(describeOutcome(node)).toStartWith("failed: release 1.1.0 has to stay, although k0s ends");
     expect([node.env().good, node.violations]).toEqual(["B", []]);
   });
 
-  test("an etcd controller whose trial crashed after it was marked good restarted without end", async () => {
+  test("an etcd controller does not reboot in a loop if its trial crashes after the slot was marked good", async () => {
     const node = new TwoSlots({ ...QUICK, kind: "etcd" });
-    // In each boot, and only the trial's program asks for the health.
+    // Crash the trial program in every boot. It is the only caller of the health endpoint.
     node.onCall = () => {
       const isAsking = node.host.calls.at(-1)?.endsWith("/v1/health") === true;
       if (isAsking && node.env().good === "B") node.host.dieAt(1);
     };
     await Object.assign(node, { dies: "process" }).upgrade(NEXT_MINOR);
     expect([node.boots, node.violations, node.isK0sUp()]).toEqual([3, [], true]);
-    expect(endOf(node)).toStartWith("failed: release 1.1.0 has to stay, although gate B was cut off");
+    expect(describeOutcome(node)).toStartWith("failed: release 1.1.0 has to stay, although gate B was cut off");
     expect(await statusOf(node)).toMatchObject({ running: { version: "1.1.0" }, previous: { version: "1.0.0" } });
   });
 
-  test("an etcd controller that could not read its ESP any more restarted without end", async () => {
+  test("an etcd controller does not reboot in a loop if it can no longer read its ESP", async () => {
     const node = new TwoSlots({ ...QUICK, kind: "etcd" });
     node.ails = () => {
-      if (versionsOfK0s(node).includes("1.1.0")) node.host.programs.set("mount", () => ({ exitCode: 32 }));
+      if (startedReleaseVersions(node).includes("1.1.0")) node.host.programs.set("mount", () => ({ exitCode: 32 }));
       return {};
     };
     await node.upgrade(NEXT_MINOR);
@@ -176,8 +182,8 @@ describe("the gates", () => {
   });
 });
 
-describe("a worker that finds no controller", () => {
-  test("keeps the release staged, but out of the boot menu, which started it unwatched", async () => {
+describe("a worker that reaches no controller during its trial", () => {
+  test("keeps the release staged but removes it from the boot menu, which would start it unsupervised", async () => {
     const node = Object.assign(new TwoSlots({ ...QUICK, kind: "worker" }), { ails: onTrial({ hasController: false }) });
     await node.upgrade(NEW);
     expect(await statusOf(node)).toMatchObject({ target: { state: "staged" }, failed: [] });
@@ -194,7 +200,7 @@ describe("a worker that finds no controller", () => {
     expect((await statusOf(node)).failed).toHaveLength(1);
   });
 
-  test("was held blameless although the release had lost its route", async () => {
+  test("blames the release if it also lost the default route", async () => {
     const node = new TwoSlots({ ...QUICK, kind: "worker" });
     node.ails = (release, sinceMs) =>
       release !== OLD && sinceMs > 9_000 ? { hasController: false, hasRoute: false } : {};
@@ -203,7 +209,7 @@ describe("a worker that finds no controller", () => {
   });
 });
 
-describe("the way back", () => {
+describe("rolling back a failed trial", () => {
   const lateDisk = (release: Release, sinceMs: number, node: TwoSlots): Partial<Health> =>
     release === OLD ? { isMounted: node.boots < 3 || sinceMs > 300_000 } : { isReady: false };
 
@@ -213,10 +219,10 @@ describe("the way back", () => {
     await node.upgrade(NEXT_MINOR);
     expect(node.k0sStarts.at(-1)).toMatchObject({ files: node.k0sStarts[0]?.files, atMs: 301_000 });
     expect([node.host.text(DATASTORE), node.host.text("/var/lib/k0s/db.failed-trial/state.db")]).toEqual(["36", "37"]);
-    expect(endOf(node)).toContain("set aside in /var/lib/k0s/db.failed-trial");
+    expect(describeOutcome(node)).toContain("set aside in /var/lib/k0s/db.failed-trial");
   });
 
-  test("a daemon that died while it waited left k0s held for good", async () => {
+  test("releases the k0s hold even if the daemon dies while waiting", async () => {
     const node = Object.assign(new TwoSlots(QUICK), { dies: "process" });
     node.ails = (release, sinceMs) => lateDisk(release, sinceMs, node);
     dieAfter(node, "files.", () => node.boots === 3 && node.host.clock.monotonicMs() > 300_000);
@@ -228,16 +234,16 @@ describe("the way back", () => {
     ]);
   });
 
-  test("an ESP that can't be written does not keep k0s from files that are back", async () => {
+  test("starts k0s on the restored files even while the ESP cannot be written", async () => {
     const node = new TwoSlots(QUICK);
     const dd = node.disks.programs()["dd"] ?? (() => "");
     const isStuck = () => node.boots === 3 && node.host.clock.monotonicMs() < 300_000;
-    node.host.programs.set("dd", (...given) => (isStuck() ? { exitCode: 1 } : dd(...given)));
+    node.host.programs.set("dd", (...args) => (isStuck() ? { exitCode: 1 } : dd(...args)));
     await Object.assign(node, { ails: onTrial({ isReady: false }) }).upgrade(NEW);
     expect([node.k0sStarts.at(-1)?.atMs, node.last()?.phase]).toEqual([1_000, "rolled-back"]);
   });
 
-  test("a snapshot that is gone does not keep the node waiting", async () => {
+  test("completes even if the snapshot is missing", async () => {
     const node = new TwoSlots(QUICK);
     node.ails = (release) => {
       if (node.boots === 3)
@@ -248,19 +254,20 @@ describe("the way back", () => {
     expect([node.last()?.phase, node.isK0sUp(), node.violations]).toEqual(["rolled-back", true, []]);
   });
 
-  test("a slot that could not be armed, with an ESP that was away for a while, left the node busy", async () => {
+  test("ends the operation if the slot could not be armed because the ESP was temporarily unavailable", async () => {
     const node = new TwoSlots(QUICK);
     await node.stage(NEW);
     const mount = node.disks.programs()["mount"] ?? (() => "");
-    const isAway = () => node.state.meta.get("trial") !== undefined && node.host.clock.monotonicMs() < 100_000;
-    node.host.programs.set("mount", (...given) => (isAway() ? { exitCode: 32 } : mount(...given)));
+    const isEspUnavailable = () =>
+      node.state.meta.get("trial") !== undefined && node.host.clock.monotonicMs() < 100_000;
+    node.host.programs.set("mount", (...args) => (isEspUnavailable() ? { exitCode: 32 } : mount(...args)));
     await node.start();
-    expect(endOf(node)).toStartWith("failed: release 1.1.0 was not tried: the ESP can't be mounted");
+    expect(describeOutcome(node)).toStartWith("failed: release 1.1.0 was not tried: the ESP can't be mounted");
   });
 });
 
 describe("snapshots", () => {
-  test("a retry uses the same one, and the newest three are kept", async () => {
+  test("a retry reuses the same snapshot, and the newest three are kept", async () => {
     const node = Object.assign(new TwoSlots(QUICK), { ails: onTrial({ apiRestarts: 5 }) });
     const tried = async () => (await node.upgrade(NEW, { retryFailed: true }), (await statusOf(node)).snapshots);
     const first = await tried();
@@ -275,44 +282,44 @@ describe("snapshots", () => {
     expect(onDisk).toEqual(newest.map((path) => `${path}/files.json`).toSorted());
   });
 
-  test("one taken without the data disk had the way back delete the manifests", async () => {
+  test("no snapshot is taken and the node does not reboot while the data disk is unmounted", async () => {
     const node = new TwoSlots(QUICK);
     await node.stage(NEW);
     Object.assign(node, { ails: () => ({ isMounted: false }) }).show();
     await node.start();
-    expect([endOf(node), node.boots]).toEqual([expect.stringContaining("/var/lib/k0s is not mounted"), 1]);
+    expect([describeOutcome(node), node.boots]).toEqual([expect.stringContaining("/var/lib/k0s is not mounted"), 1]);
   });
 
-  test("without room for one nothing is armed", async () => {
+  test("no slot is armed if there is no space for a snapshot", async () => {
     const node = new TwoSlots(QUICK);
     await node.stage(NEW);
     await Object.assign(node, { freeBytes: 1024 }).start();
-    expect([endOf(node), node.boots]).toEqual([expect.stringContaining("a snapshot needs"), 1]);
+    expect([describeOutcome(node), node.boots]).toEqual([expect.stringContaining("a snapshot needs"), 1]);
   });
 });
 
-describe("going back later", () => {
+describe("returning to the previous release later", () => {
   async function upgraded(release = NEW, kind: "sqlite" | "etcd" | "worker" = "sqlite"): Promise<TwoSlots> {
     const node = new TwoSlots({ ...QUICK, kind });
     await node.upgrade(release);
     return node;
   }
 
-  test("a rollback is a trial like any other, and notes the release that it leaves", async () => {
+  test("a rollback is a trial boot, and marks the release it leaves as failed", async () => {
     const node = await upgraded();
     await node.start("rollback");
     expect([node.running, node.env().good, node.last()?.phase]).toEqual([OLD, "A", "succeeded"]);
     expect((await node.stage(NEW))?.message).toContain("it was left by a rollback");
   });
 
-  test("the timer undid a downgrade", async () => {
+  test("a downgrade marks the release it leaves as failed, so the timer does not undo it", async () => {
     const node = await upgraded();
     await node.stage(releaseOf("1.0.5"), { allowDowngrade: true });
     await node.start();
     expect((await node.stage(NEW))?.message).toContain("it was left by a downgrade");
   });
 
-  test("a power cut in a rollback cost the previous release", async () => {
+  test("the previous release is still available after a power loss during a rollback", async () => {
     const node = await upgraded();
     dieAfter(node, "http", () => node.running === OLD);
     await node.start("rollback");
@@ -321,7 +328,7 @@ describe("going back later", () => {
     expect(node.running).toEqual(OLD);
   });
 
-  test("a slot chosen in the boot menu is not staged over, and a rollback makes it stay", async () => {
+  test("a slot chosen in the boot menu is not overwritten by staging, and a rollback makes it permanent", async () => {
     const node = await upgraded();
     await node.boot("A");
     expect((await node.stage(releaseOf("1.2.0")))?.code).toBe("not-good-slot");
@@ -329,7 +336,7 @@ describe("going back later", () => {
     expect([node.running, node.env().good]).toEqual([OLD, "A"]);
   });
 
-  test("there the status named the kept release as running", async () => {
+  test("the status distinguishes the release chosen in the boot menu from the default one", async () => {
     const node = await upgraded();
     await node.boot("A");
     const { running, kept, previous } = await statusOf(node);
@@ -339,7 +346,7 @@ describe("going back later", () => {
     expect(await statusOf(node)).not.toHaveProperty("kept");
   });
 
-  test("a renewal with the previous release is not taken for a boot from the menu", async () => {
+  test("a renewal with the previous release is not mistaken for a boot from the menu", async () => {
     const node = await upgraded();
     node.disks.esps.set("vda", newBootEnv(INSTALLATION));
     await node.boot();
@@ -347,19 +354,19 @@ describe("going back later", () => {
     expect([running.version, kept, previous]).toEqual(["1.0.0", undefined, undefined]);
   });
 
-  test("there a daemon that died before the restart left the node busy", async () => {
+  test("the operation ends if the daemon dies before the reboot in a slot chosen from the menu", async () => {
     const node = Object.assign(await upgraded(), { dies: "process" });
     await node.boot("A");
     dieAfter(node, "exec dd");
     await node.start("rollback");
-    expect([endOf(node), node.env().try]).toEqual([expect.stringContaining("was not tried"), undefined]);
+    expect([describeOutcome(node), node.env().try]).toEqual([expect.stringContaining("was not tried"), undefined]);
   });
 
   test.each([
     ["sqlite", "k0s-older"],
     ["etcd", "k0s-older"],
     ["worker", undefined],
-  ] as const)("over a minor version of k0s, %s: %s", async (kind, code) => {
+  ] as const)("a rollback across a k0s minor version on %s gives the error code %s", async (kind, code) => {
     expect((await (await upgraded(NEXT_MINOR, kind)).start("rollback"))?.code).toBe(code);
   });
 
@@ -367,18 +374,21 @@ describe("going back later", () => {
     ["sqlite", false],
     ["etcd", false],
     ["worker", true],
-  ] as const)("the boot menu started the older k0s on the newer one's datastore: %s", async (kind, runs) => {
-    const node = await upgraded(NEXT_MINOR, kind);
-    await node.boot("A");
-    expect([node.isK0sUp(), node.violations]).toEqual([runs, []]);
-    expect(node.host.text(holdPath("/run/corium"))).toEqual(
-      runs ? undefined : expect.stringMatching(/is not started on a datastore .*; start the newer release/),
-    );
-    await node.boot();
-    expect([node.running, node.isK0sUp()]).toEqual([NEXT_MINOR, true]);
-  });
+  ] as const)(
+    "an older k0s chosen in the boot menu never opens the newer datastore: %s",
+    async (kind, isK0sExpected) => {
+      const node = await upgraded(NEXT_MINOR, kind);
+      await node.boot("A");
+      expect([node.isK0sUp(), node.violations]).toEqual([isK0sExpected, []]);
+      expect(node.host.text(holdPath("/run/corium"))).toEqual(
+        isK0sExpected ? undefined : expect.stringMatching(/is not started on a datastore .*; start the newer release/),
+      );
+      await node.boot();
+      expect([node.running, node.isK0sUp()]).toEqual([NEXT_MINOR, true]);
+    },
+  );
 
-  test("nothing to start is refused", async () => {
+  test("an upgrade or rollback is refused if there is no release to start", async () => {
     const node = new TwoSlots();
     expect([(await node.start())?.code, (await node.start("rollback"))?.code]).toEqual(["not-staged", "no-previous"]);
     await node.stage(NEW);
@@ -389,26 +399,29 @@ describe("going back later", () => {
 test.each([
   ["sqlite", true],
   ["etcd", false],
-] as const)("a renewal with an older k0s in the middle of a trial gave it the newer %s", async (kind, runs) => {
-  const node = new TwoSlots({ ...QUICK, kind });
-  const renewed = releaseOf("1.0.1");
-  node.onCall = () => {
-    if (!versionsOfK0s(node).includes("1.1.0")) return;
-    node.onCall = undefined;
-    node.host.dieAt(1);
-    node.disks.slots.A = { root: renewed, env: `\nroothash=${renewed.digest}\n` };
-    node.disks.esps.set("vda", newBootEnv(INSTALLATION));
-  };
-  await node.upgrade(NEXT_MINOR);
-  expect(node.state.operations.list().map(({ failureReason }) => failureReason)).toContain(
-    "the system was renewed from the outside before the trial had ended",
-  );
-  expect([node.running, node.isK0sUp(), node.violations]).toEqual([renewed, runs, []]);
-  await node.upgrade(NEXT_MINOR);
-  expect([node.running, node.isK0sUp()]).toEqual([NEXT_MINOR, true]);
-});
+] as const)(
+  "a renewal with an older k0s during a trial never gives it the newer %s datastore",
+  async (kind, isK0sExpected) => {
+    const node = new TwoSlots({ ...QUICK, kind });
+    const renewed = releaseOf("1.0.1");
+    node.onCall = () => {
+      if (!startedReleaseVersions(node).includes("1.1.0")) return;
+      node.onCall = undefined;
+      node.host.dieAt(1);
+      node.disks.slots.A = { root: renewed, env: `\nroothash=${renewed.digest}\n` };
+      node.disks.esps.set("vda", newBootEnv(INSTALLATION));
+    };
+    await node.upgrade(NEXT_MINOR);
+    expect(node.state.operations.list().map(({ failureReason }) => failureReason)).toContain(
+      "the system was renewed from the outside before the trial had ended",
+    );
+    expect([node.running, node.isK0sUp(), node.violations]).toEqual([renewed, isK0sExpected, []]);
+    await node.upgrade(NEXT_MINOR);
+    expect([node.running, node.isK0sUp()]).toEqual([NEXT_MINOR, true]);
+  },
+);
 
-test("a mirrored system writes its arrays and both ESPs, there and back", async () => {
+test("a mirrored system writes its arrays and both ESPs on upgrade and on rollback", async () => {
   const node = new TwoSlots({ ...QUICK, isMirrored: true });
   await node.stage(NEW);
   expect(node.host.node("/run/corium/slots/root-b")?.target).toBe("/dev/md6");

@@ -1,6 +1,7 @@
 /**
- * The new release's share: one boot in which it passes two gates and marks its slot good. Going back needs nothing of it. GRUB
- * has cleared the trial already, so any restart boots the old slot: ours, a panic's, the watchdog's, a power cut's.
+ * Implements the new release's part of an upgrade: one boot in which it must pass two health gates and mark its slot
+ * good. A rollback does not depend on this release. GRUB has already cleared the trial, so any reboot starts the old
+ * slot, whether it is caused by this program, a panic, the watchdog or a power loss.
  */
 import { renderOnTrial } from "../../apply/rerender/rerender.ts";
 import { bootState } from "../../boot/run-bootstate.ts";
@@ -18,17 +19,17 @@ import { stay } from "./stay.ts";
 import { STEPS } from "./steps.ts";
 
 export interface TrialPorts extends NodePorts {
-  /** Lets k0s start. */
+  /** Signals to systemd that k0s may start. */
   readonly openGate: () => void;
 }
 
-interface Trying {
+interface TrialContext {
   readonly ports: TrialPorts;
   readonly trial: Trial;
   readonly run: Run;
 }
 
-/** `going-back`: the machine is restarting, and k0s stays held. */
+/** Returns `going-back` if the trial failed and the machine is rebooting. k0s is then not released. */
 export async function carryOutTrial(ports: TrialPorts): Promise<"over" | "going-back"> {
   const { host, state, boot } = ports;
   const trial = readTrial(state);
@@ -36,62 +37,65 @@ export async function carryOutTrial(ports: TrialPorts): Promise<"over" | "going-
     if (boot.slot !== undefined) await host.files.remove(trialFlag(ports.paths.stateDir, boot.slot));
     return "over";
   }
-  const trying = { ports, trial, run: takeOver(ports, trial.operation) };
-  trying.run.onStep(STEPS.reboot, "done");
-  const passed = await tryOut(trying);
-  if (passed.ok || (await isKept(trying))) {
+  const context = { ports, trial, run: takeOver(ports, trial.operation) };
+  context.run.onStep(STEPS.reboot, "done");
+  const passed = await runGates(context);
+  if (passed.ok || (await isSlotKept(context))) {
     ports.openGate();
-    await stay(ports, trial, trying.run, passed.ok ? undefined : passed.error);
+    await stay(ports, trial, context.run, passed.ok ? undefined : passed.error);
     return "over";
   }
   const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === OUTSIDE };
   writeTrial(state, { ...(readTrial(state) ?? trial), verdict });
-  trying.run.report(`going back to ${trial.from.release.version}: ${passed.error.message}`);
-  const left = await tool(host, ["systemctl", "--no-block", "reboot"]);
-  // The unit restarts the machine when its program fails.
-  if (!left.ok) throw new Error(formatError(left.error));
+  context.run.report(`going back to ${trial.from.release.version}: ${passed.error.message}`);
+  const rebooted = await tool(host, ["systemctl", "--no-block", "reboot"]);
+  // Throwing still leads to a reboot, because the unit reboots the machine when its program fails.
+  if (!rebooted.ok) throw new Error(formatError(rebooted.error));
   return "going-back";
 }
 
-async function isKept({ ports, trial }: Trying): Promise<boolean> {
-  // Also where this release can't read the ESP: it would restart into itself for ever.
+async function isSlotKept({ ports, trial }: TrialContext): Promise<boolean> {
+  // Decide this without reading the ESP, or a release that cannot read it would reboot into itself forever.
   if (trial.converts === "etcd" && readTrial(ports.state)?.reached === "k0s") return true;
   const env = await readBootEnv(ports);
   return env.ok && env.value.good === trial.to.slot;
 }
 
-async function tryOut(trying: Trying): Promise<Result<unknown, AppError>> {
-  const { ports, trial, run } = trying;
+async function runGates(context: TrialContext): Promise<Result<unknown, AppError>> {
+  const { ports, trial, run } = context;
   const { host, state, boot } = ports;
   const markGood = () => run.step(STEPS.good, () => bootState(host, boot, { kind: "mark-good" }));
   const node = readInService(ports);
   if (!node.ok) return node;
   const { document } = node.value;
-  // Power went after the slot was marked good: there is no way back to keep open.
-  const isGood = await isKept(trying);
+  // If power was lost after the slot was marked good, there is no rollback to prepare for.
+  const isGood = await isSlotKept(context);
   if (!isGood) {
-    const ready = await prepareForK0s(trying, node.value);
+    const ready = await prepareForK0s(context, node.value);
     if (!ready.ok) return ready;
-    // The older k0s must never meet an etcd that the newer one has written, not after a power cut either.
-    const kept = trial.converts === "etcd" ? await markGood() : ready;
-    if (!kept.ok) return kept;
+    // Mark the slot good before k0s starts, so that the older k0s never opens an etcd that the newer one has written,
+    // even after a power loss.
+    const marked = trial.converts === "etcd" ? await markGood() : ready;
+    if (!marked.ok) return marked;
   }
   writeTrial(state, { ...trial, reached: "k0s" });
-  // A restart would lead to this slot from here on: with the flag, a program that crashes would bring one after another.
+  // From now on a reboot starts this slot. With the flag still present, a crashing trial program would cause a reboot
+  // loop.
   if (isGood || trial.converts === "etcd") await host.files.remove(trialFlag(ports.paths.stateDir, trial.to.slot));
   ports.openGate();
-  const steady = await run.step(STEPS.gateB, () => passGateB(trying, document));
-  return steady.ok ? markGood() : steady;
+  const gateB = await run.step(STEPS.gateB, () => passGateB(context, document));
+  return gateB.ok ? markGood() : gateB;
 }
 
-async function prepareForK0s(trying: Trying, node: InService): Promise<Result<unknown, AppError>> {
-  const { ports, trial, run } = trying;
+async function prepareForK0s(context: TrialContext, node: InService): Promise<Result<unknown, AppError>> {
+  const { ports, trial, run } = context;
   writeTrial(ports.state, { ...trial, reached: trial.reached ?? "gate-a" });
-  const passed = await run.step(STEPS.gateA, () => passGateA(trying, node.document));
+  const passed = await run.step(STEPS.gateA, () => passGateA(context, node.document));
   if (!passed.ok) return passed;
   run.report(undefined);
   writeTrial(ports.state, { ...trial, reached: "render" });
-  // Recorded where k0s can't be asked for its version: an older one is kept from the datastore by it.
+  // Record the k0s version in the baseline. That keeps an older k0s away from the datastore even when the newer one
+  // cannot be asked for its version.
   const baseline = { ...node.baseline, k0sVersion: trial.to.release.k0sVersion };
   const rendered = await renderOnTrial(ports, run, { ...node, baseline });
   return rendered.ok && trial.converts === "sqlite" ? makeColdCopy(ports.host, trial.operation) : rendered;

@@ -1,4 +1,7 @@
-/** The old release finds that a trial did not end: at the daemon's start, before k0s. May be run again after a cut at any point. */
+/**
+ * Rolls back a trial boot that did not finish. The old release runs this at daemon startup, before k0s. It is safe to
+ * run again after an interruption at any point.
+ */
 import { bootState } from "../../boot/run-bootstate.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import { isUp, service } from "../../k0s/service/control.ts";
@@ -22,11 +25,14 @@ import { readBootEnv } from "./slots.ts";
 import { checkMounted, restoreSnapshot } from "./snapshot.ts";
 import { readInService } from "./standing.ts";
 
-type Judged = Trial & Required<Pick<Trial, "verdict">>;
+type TrialWithVerdict = Trial & Required<Pick<Trial, "verdict">>;
 
-const RESTARTS = "a panic, a hang or a power cut";
+const REBOOT_CAUSES = "a panic, a hang or a power cut";
 
-/** The trial that nobody goes on with. In a boot of its slot its unit does; not so in the boot that asked for it. */
+/**
+ * Returns the trial that no process will continue. When the trial slot boots, its unit continues the trial, except in
+ * the boot that requested it.
+ */
 export function leftTrial(ports: Pick<NodePorts, "state" | "boot">): Trial | undefined {
   const trial = readTrial(ports.state);
   if (trial === undefined || !cutOff(ports.state).some(({ id }) => id === trial.operation)) return undefined;
@@ -36,75 +42,89 @@ export function leftTrial(ports: Pick<NodePorts, "state" | "boot">): Trial | und
 export const isToBePutBack = ({ reached, isPutBack }: Trial): boolean =>
   (reached === "render" || reached === "k0s") && isPutBack !== true;
 
-/** `error.code` is `NOT_MOUNTED` while a disk is missing that files go back to. */
+/** `error.code` is `NOT_MOUNTED` while a disk that files must be restored to is missing. */
 export async function recoverTrial(ports: NodePorts): Promise<Result<void, AppError>> {
   const { state } = ports;
   const trial = leftTrial(ports);
   if (trial === undefined) return ok(undefined);
   if (!runs(ports, trial.from) && !runs(ports, trial.to)) {
-    // An etcd that the newer k0s may have written has no way back, and the record has to say so.
-    const back = trial.converts === "etcd" && trial.reached === "k0s" ? ok(undefined) : await putBack(ports, trial);
-    if (!back.ok) return back;
-    return end(ports, trial, "failed", "the system was renewed from the outside before the trial had ended");
+    // An etcd that the newer k0s may have written cannot be rolled back, so the baseline must keep the newer version.
+    const rolledBack =
+      trial.converts === "etcd" && trial.reached === "k0s"
+        ? ok(undefined)
+        : await restoreFilesAndDatastore(ports, trial);
+    if (!rolledBack.ok) return rolledBack;
+    return endTrialOperation(
+      ports,
+      trial,
+      "failed",
+      "the system was renewed from the outside before the trial had ended",
+    );
   }
-  const doing = state.operations.get(trial.operation)?.message;
-  const verdict = trial.verdict === undefined ? await findVerdict(ports, trial, doing) : ok(trial.verdict);
+  const lastMessage = state.operations.get(trial.operation)?.message;
+  const verdict = trial.verdict === undefined ? await findVerdict(ports, trial, lastMessage) : ok(trial.verdict);
   if (!verdict.ok) return verdict;
-  const judged = { ...trial, verdict: verdict.value };
-  // What it rests on is about to be cleared.
-  writeTrial(state, judged);
-  return comeBack(ports, judged);
+  const decided = { ...trial, verdict: verdict.value };
+  // Store the verdict now, because the evidence it is based on is about to be cleared.
+  writeTrial(state, decided);
+  return comeBack(ports, decided);
 }
 
-/** The verdict on a release that left none. `doing`: the last that its operation said. */
+/**
+ * Determines why a trial failed if the release recorded no verdict. `lastMessage` is the last progress message of its
+ * operation.
+ */
 async function findVerdict(
   ports: NodePorts,
   { to, reached }: Trial,
-  doing: string | undefined,
-): Promise<Result<Judged["verdict"], AppError>> {
-  const blamed = (reason: string) => ok({ reason, isBlameless: false });
+  lastMessage: string | undefined,
+): Promise<Result<TrialWithVerdict["verdict"], AppError>> {
+  const blameRelease = (reason: string) => ok({ reason, isBlameless: false });
   const note = await ports.host.files.readText(trialFlag(ports.paths.stateDir, to.slot));
-  if (note.ok && note.value !== "") return blamed(note.value);
+  if (note.ok && note.value !== "") return blameRelease(note.value);
   if (reached !== undefined) {
-    return blamed(`the machine restarted during the trial (${RESTARTS})${doing === undefined ? "" : `, at ${doing}`}`);
+    return blameRelease(
+      `the machine restarted during the trial (${REBOOT_CAUSES})${lastMessage === undefined ? "" : `, at ${lastMessage}`}`,
+    );
   }
   const env = await readBootEnv(ports);
   if (!env.ok) return env;
   if (env.value.tried !== to.slot) return ok({ reason: "the node stopped before that slot booted", isBlameless: true });
-  return blamed(`it did not boot as far as its program: a root that was not found, ${RESTARTS}`);
+  return blameRelease(`it did not boot as far as its program: a root that was not found, ${REBOOT_CAUSES}`);
 }
 
-async function putBack(ports: NodePorts, trial: Trial): Promise<Result<void, AppError>> {
+async function restoreFilesAndDatastore(ports: NodePorts, trial: Trial): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   if (!isToBePutBack(trial)) return ok(undefined);
   const node = readInService(ports);
   if (!node.ok) return node;
   const mounted = await checkMounted(ports, node.value);
   if (!mounted.ok) return mounted;
-  // k0s runs only where a daemon died before it could hold it.
+  // k0s is running here only if a daemon died before it could set the hold.
   const unit = service(unitOf(node.value.document));
   const k0s = await host.systemd.status(unit);
   const stopped = k0s.ok && isUp(k0s.value) ? await host.systemd.stop(unit) : k0s;
   if (!stopped.ok) return stopped;
-  // First, since a copy that was cut may have filled the disk.
-  const returned = await returnToColdCopy(host, trial.operation);
-  const restored = returned.ok ? await restoreSnapshot(ports, trial, node.value) : returned;
+  // Handle the cold copy first, because an interrupted copy may have filled the disk.
+  const datastoreRestored = await returnToColdCopy(host, trial.operation);
+  const restored = datastoreRestored.ok ? await restoreSnapshot(ports, trial, node.value) : datastoreRestored;
   if (restored.ok) writeTrial(state, { ...trial, isPutBack: true });
   return restored;
 }
 
-export async function comeBack(ports: NodePorts, trial: Judged): Promise<Result<void, AppError>> {
+export async function comeBack(ports: NodePorts, trial: TrialWithVerdict): Promise<Result<void, AppError>> {
   const { host, state, boot } = ports;
   const { from, to, reached, verdict, isRollback } = trial;
   const env = await readBootEnv(ports);
   if (!env.ok) return env;
-  // Somebody chose the old slot in the boot menu, for this one boot: the trial is finished by the slot that it was made good in.
+  // The old slot was chosen in the boot menu for this boot only. The slot that was marked good will finish the trial.
   if (env.value.good === to.slot) return ok(undefined);
-  const back = await putBack(ports, trial);
-  if (!back.ok) return back;
+  const rolledBack = await restoreFilesAndDatastore(ports, trial);
+  if (!rolledBack.ok) return rolledBack;
   const disarmed = await bootState(host, boot, { kind: "set-primary", slot: from.slot });
   if (!disarmed.ok) return disarmed;
-  // The boot menu must not offer a release that was never good. The previous one was, and may be the only way in.
+  // The boot menu must not offer a release that was never good. The target of a rollback was good once and may be the
+  // only way to access the node.
   const marked = isRollback
     ? disarmed
     : await bootState(host, boot, { kind: "set-state", slot: to.slot, verdict: "bad" });
@@ -115,17 +135,17 @@ export async function comeBack(ports: NodePorts, trial: Judged): Promise<Result<
     writeReleases(state, withFailure(isRollback ? releases : withSlot(releases, to.slot, undefined), failure));
   }
   if (verdict.isBlameless && reached === undefined) {
-    return end(ports, trial, "failed", `release ${to.release.version} was not tried: ${verdict.reason}`);
+    return endTrialOperation(ports, trial, "failed", `release ${to.release.version} was not tried: ${verdict.reason}`);
   }
-  const lost =
+  const dataLossNote =
     trial.converts === "sqlite" && reached === "k0s"
       ? `; what Kubernetes wrote during the trial is set aside in ${SET_ASIDE}`
       : "";
-  const message = `back on ${from.release.version}, since ${to.release.version} failed its trial: ${verdict.reason}${lost}`;
-  return end(ports, trial, "rolled-back", message);
+  const message = `back on ${from.release.version}, since ${to.release.version} failed its trial: ${verdict.reason}${dataLossNote}`;
+  return endTrialOperation(ports, trial, "rolled-back", message);
 }
 
-async function end(
+async function endTrialOperation(
   ports: NodePorts,
   trial: Trial,
   phase: "failed" | "rolled-back",
@@ -139,7 +159,7 @@ async function end(
     state.meta.remove("trial");
     run.end({ phase, failureReason: message }, { kind: "upgrade-failed", severity: "error", message });
   });
-  // One that stays does no harm: a trial without a record removes it.
+  // A leftover flag is harmless, because a trial boot without a record removes it.
   await host.files.remove(trialFlag(paths.stateDir, trial.to.slot));
   return ok(undefined);
 }

@@ -2,9 +2,12 @@ import { describe, expect, test } from "bun:test";
 import { type NodePod, readPodPage } from "../../k0s/membership/pods.ts";
 import { findStoppedPods, inferPods, recordPods } from "./workload.ts";
 
-/** Minutes after the first boot. The upgrade begins at 60, and the node boots again at 62. */
+/**
+ * Converts minutes since the first boot to a timestamp. The upgrade starts at minute 60 and the node boots again at
+ * minute 62.
+ */
 const at = (minutes: number): string => new Date(Date.UTC(2026, 0, 1, 0, minutes)).toISOString();
-const [FIRST_BOOT_MS, ASKED_MS, BOOT_MS] = [Date.parse(at(0)), Date.parse(at(60)), Date.parse(at(62))];
+const [FIRST_BOOT_MS, UPGRADE_START_MS, BOOT_MS] = [Date.parse(at(0)), Date.parse(at(60)), Date.parse(at(62))];
 
 const RAN = { ready: true, state: { running: { startedAt: at(1) } } };
 const RUNS = { ready: true, state: { running: { startedAt: at(63) } } };
@@ -15,15 +18,15 @@ const crash = (minutes: number) => ({
 });
 const CRASHES = { state: { waiting: { reason: "CrashLoopBackOff" } }, lastState: crash(63) };
 
-/** A pod of the Deployment `web`. `name` is the hash of its ReplicaSet and its own suffix. */
-function pod(name: string, container: object, more: { metadata?: object; spec?: object; status?: object } = {}) {
+/** Creates a pod of the Deployment `web`. `name` consists of its ReplicaSet's hash and its own suffix. */
+function pod(name: string, container: object, overrides: { metadata?: object; spec?: object; status?: object } = {}) {
   const hash = name.split("-")[0];
   const ownerReferences = [{ kind: "ReplicaSet", name: `web-${hash}`, controller: true }];
   const labels = { "pod-template-hash": hash };
   const item = {
-    metadata: { name: `web-${name}`, namespace: "shop", uid: name, labels, ownerReferences, ...more.metadata },
-    spec: more.spec,
-    status: { startTime: at(1), containerStatuses: [container], ...more.status },
+    metadata: { name: `web-${name}`, namespace: "shop", uid: name, labels, ownerReferences, ...overrides.metadata },
+    spec: overrides.spec,
+    status: { startTime: at(1), containerStatuses: [container], ...overrides.status },
   };
   return readPodPage(200, JSON.stringify({ items: [item] }))?.pods[0] as NodePod;
 }
@@ -96,10 +99,10 @@ test.each<[string, NodePod[], NodePod[], string[]]>([
     ["shop/nllb is being started"],
   ],
 ])("%s", (_name, before, now, stopped) => {
-  expect(findStoppedPods(recordPods(before, ASKED_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(stopped);
+  expect(findStoppedPods(recordPods(before, UPGRADE_START_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(stopped);
 });
 
-describe("from an older release's record", () => {
+describe("with a record from an older release", () => {
   const unreadySince = (minutes: number) => ({
     status: { conditions: [{ type: "Ready", status: "False", lastTransitionTime: at(minutes) }] },
   });
@@ -118,6 +121,6 @@ describe("from an older release's record", () => {
     ["a pod with many restarts may crash", pod("a-1", { ...CRASHES, restartCount: 40 }), [], 0],
     ["a pod with many restarts must start", pod("a-1", { ...STUCK, restartCount: 40 }), [], 1],
   ])("%s", (_name, now, waitingPods, count) => {
-    expect(findStoppedPods(inferPods([now], waitingPods, ASKED_MS), [now], BOOT_MS)).toHaveLength(count);
+    expect(findStoppedPods(inferPods([now], waitingPods, UPGRADE_START_MS), [now], BOOT_MS)).toHaveLength(count);
   });
 });

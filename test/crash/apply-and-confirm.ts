@@ -4,17 +4,20 @@ import { resumeApply } from "../../apply/waiting.ts";
 import { MachineDied } from "../support/fake-host.ts";
 import type { GateService } from "../support/gate-service.ts";
 
-/** An apply that waits, and its confirmation over a later connection. False where the machine died. */
+/**
+ * Runs an apply that needs confirmation and confirms it over a later connection. Returns false if the simulated machine
+ * died.
+ */
 export async function applyAndConfirm(
-  one: GateService,
+  service: GateService,
   change: Pick<ApplyRequest, "text" | "move" | "isInTurn" | "rotate">,
 ): Promise<boolean> {
-  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => undefined) };
+  const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => undefined) };
   const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
   try {
     await serveApply(dependencies, { ...request, ...change });
-    const told = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
-    await resumeApply(dependencies, one.state().operations.running()?.id ?? "", told);
+    const confirmation = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
+    await resumeApply(dependencies, service.state().operations.running()?.id ?? "", confirmation);
     return true;
   } catch (thrown) {
     if (!(thrown instanceof MachineDied)) throw thrown;

@@ -1,7 +1,7 @@
 /**
- * The block layer of a machine in memory: disks with volatile caches, what the kernel made of them at boot, and the tools
- * of util-linux, e2fsprogs, dosfstools and mdadm as far as our drivers call them. Each tool ends as the real one does:
- * mkfs, wipefs, sfdisk and mdadm flush what they wrote (seen with strace), `cp` and `umount` do not.
+ * Simulates a machine's block layer in memory: disks with volatile write caches, the kernel's view of them since boot,
+ * and the util-linux, e2fsprogs, dosfstools and mdadm tools that Corium calls. Each tool flushes like the real one:
+ * mkfs, wipefs, sfdisk and mdadm flush their writes (observed with strace), and `cp` and `umount` do not.
  */
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import type { Area, Remains, VolatileDisk } from "./volatile-disk.ts";
@@ -18,7 +18,7 @@ export interface Table {
   }[];
 }
 
-/** The superblock of a filesystem; `run` ties it to all else that one run of mkfs wrote. */
+/** A simulated filesystem's superblock. `run` links it to everything else that the same mkfs run wrote. */
 export interface Super {
   readonly type: string;
   readonly run: number;
@@ -34,7 +34,7 @@ export interface Member {
   readonly devices: number;
 }
 
-/** A device node: one place on one disk, or the same place on each member of an array. */
+/** A simulated device node: a region on one disk, or the same region on each member of an array. */
 export interface Device {
   readonly path: string;
   readonly kernelName: string;
@@ -48,7 +48,7 @@ export interface Mount {
   readonly device: Device;
   readonly point: string;
   readonly type: string;
-  /** Further paths that lead to it. */
+  /** Other paths under which this mount is reachable. */
   readonly aliases: readonly string[];
 }
 
@@ -64,17 +64,17 @@ export const TORN = "torn";
 
 export class BlockMachine {
   readonly disks: readonly VolatileDisk[];
-  /** What no machine may do, in words. */
+  /** Descriptions of the forbidden actions that were observed. */
   readonly violations: string[] = [];
-  /** Tools flush nothing by themselves: whoever calls them must. md always does, it is the kernel. */
+  /** If true, the tools do not flush, so their caller must. md always flushes because it is part of the kernel. */
   isLazy = false;
-  /** How many stages of a tool that syncs in between are done when power goes in the middle of it. */
+  /** For a tool that syncs between stages, the number of stages that complete before a power loss interrupts it. */
   tearStage = 0;
   readsBackup = true;
   arrays: RunningArray[] = [];
   mounts: Mount[] = [];
   #order: readonly VolatileDisk[];
-  /** As the kernel read them last. */
+  /** The partition tables as the kernel last read them. */
   #tables = new Map<VolatileDisk, Table>();
   #published: string[] = [];
   #runs = 0;
@@ -85,7 +85,7 @@ export class BlockMachine {
     this.#readTables();
   }
 
-  /** The state of all caches is lost, and the next boot finds the disks in another order. */
+  /** Simulates a power loss. The write caches are lost and the next boot finds the disks in a different order. */
   powerCut(remains: () => Remains): void {
     for (const disk of this.disks) disk.powerCut(remains);
     this.arrays = [];
@@ -94,7 +94,10 @@ export class BlockMachine {
     this.#readTables();
   }
 
-  /** What is there and can be found, durable or not; what an earlier mkfs left in between is no part of it. */
+  /**
+   * Returns the disk contents that are currently visible, whether durable or not. Remnants of an earlier mkfs are
+   * excluded.
+   */
   visible(): unknown {
     const areas = this.disks.map((disk) => {
       const names = disk.names().filter((name) => !/:(file|body)\b/.test(name));
@@ -120,7 +123,10 @@ export class BlockMachine {
     for (const disk of this.disks) this.readTable(disk);
   }
 
-  /** As the kernel reads it; with `gpt` on its command line it needs no MBR, and takes the backup for a damaged primary. */
+  /**
+   * Reads the partition table as the kernel does. With `gpt` on its command line the kernel needs no MBR and uses the
+   * backup table if the primary is damaged.
+   */
   readTable(disk: VolatileDisk): void {
     const primary = disk.read("0:pmbr") === true ? disk.read("0:table") : undefined;
     const table = this.readsBackup ? tableOn(disk) : isTable(primary) ? primary : undefined;
@@ -165,14 +171,14 @@ export class BlockMachine {
     return device.type === "disk" && disk !== undefined ? this.#tables.get(disk) : undefined;
   }
 
-  /** As udev knows it: it reads names from a whole table only. */
+  /** Returns the partition as udev sees it. udev reads partition names only from an intact table. */
   partitionOf(device: Device): Table["partitions"][number] | undefined {
     const [disk] = device.disks;
     if (device.type !== "part" || disk?.read("0:pmbr") !== true) return undefined;
     return this.#tables.get(disk)?.partitions.find(({ startBytes }) => startBytes === device.base);
   }
 
-  /** By any of its names; undefined when there is no such node. */
+  /** Finds a device by any of its paths. Returns undefined if there is no such device. */
   find(path: string): Device | undefined {
     const partUuid = /^\/dev\/disk\/by-partuuid\/(.+)$/.exec(path)?.[1];
     const uuid = /^\/dev\/disk\/by-uuid\/(.+)$/.exec(path)?.[1];
@@ -200,17 +206,20 @@ export class BlockMachine {
     );
   }
 
-  /** mkfs: everything of before is gone, the superblock is one sector, what it describes is many. */
-  makeFilesystem(device: Device, made: Omit<Super, "run">): void {
+  /**
+   * Simulates mkfs. The previous content is lost. The superblock is one sector and is written atomically, but the rest
+   * spans many and can be torn.
+   */
+  makeFilesystem(device: Device, superblock: Omit<Super, "run">): void {
     const before = superOf(device);
     if (before !== undefined && filesOf(device, before).some(([path]) => path.startsWith("/precious")))
       this.violations.push(`${device.path}: made a filesystem over one that had data in it`);
     const run = (this.#runs += 1);
     write(device, "body", { value: run, torn: TORN });
-    write(device, "super", { value: { ...made, run } satisfies Super });
+    write(device, "super", { value: { ...superblock, run } satisfies Super });
   }
 
-  /** What sysfs, devfs and procfs show now. */
+  /** Writes the current state into the fake host's /sys, /dev and /proc. */
   publish(fake: FakeHost): void {
     for (const path of this.#published) fake.drop(path);
     const shown: [string, string][] = this.devices().map(({ kernelName }) => [
@@ -242,11 +251,14 @@ export class BlockMachine {
 
 export type Tools = Readonly<Record<string, FakeProgram>>;
 
-export const write = (device: Device, what: string, area: Area, owner?: string): void => {
-  for (const disk of device.disks) disk.write(`${device.base}:${what}`, area, owner);
+export const write = (device: Device, areaName: string, area: Area, owner?: string): void => {
+  for (const disk of device.disks) disk.write(`${device.base}:${areaName}`, area, owner);
 };
-/** RAID 1 reads where it likes; a member that lags behind is caught up with the first when the array is started. */
-export const read = (device: Device, what: string): unknown => device.disks[0]?.read(`${device.base}:${what}`);
+/**
+ * Reads from the first disk. Real RAID 1 may read any member, but a lagging member is synced with the first when the
+ * array starts.
+ */
+export const read = (device: Device, areaName: string): unknown => device.disks[0]?.read(`${device.base}:${areaName}`);
 
 export const flush = (device: Device): void => {
   for (const disk of device.disks) disk.flush();
@@ -265,7 +277,7 @@ export const isWhole = (device: Device): boolean => {
 export const memberOf = (device: Device): Member | undefined =>
   (device.disks[0]?.read(`${device.base + MD_OFFSET}:md`) ?? undefined) as Member | undefined;
 
-/** Files of the filesystem that is on it now. */
+/** Lists the files of the filesystem that is currently on the device. */
 export function filesOf(device: Device, found: Super): readonly (readonly [string, unknown])[] {
   const prefix = `${device.base}:file:${found.run}:`;
   return (device.disks[0]?.names() ?? [])
@@ -273,7 +285,7 @@ export function filesOf(device: Device, found: Super): readonly (readonly [strin
     .map((name) => [name.slice(prefix.length), device.disks[0]?.read(name)] as const);
 }
 
-/** sfdisk and blkid take the backup where the primary is damaged. */
+/** Falls back to the backup GPT if the primary is damaged, as sfdisk and blkid do. */
 export function tableOn(disk: VolatileDisk): Table | undefined {
   const valid = ["0:table", "end:table"].map((name) => disk.read(name)).find((found) => isTable(found));
   return valid as Table | undefined;

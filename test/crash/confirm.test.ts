@@ -1,8 +1,8 @@
 // budget: 300 s
 /**
- * A change that has to be confirmed dies at every call that it makes of the machine, by a power cut or by the end of its
- * program alone; files, baseline, claim and source 1 are then all of the old document or all of the new one, and the
- * operation says which. What was answered as kept stays.
+ * Crashes a change that needs confirmation at every host call, by a power loss or by killing only the process.
+ * Afterwards the files, baseline, claim and config file must all match either the old or the new document, and the
+ * operation must say which. A change that was reported as kept must stay.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { goOnWaiting } from "../../apply/operation.ts";
@@ -24,10 +24,10 @@ const teller = { connection: 2, isOfNewCa: true } as const;
 const ca = async (name: string): Promise<string> =>
   (await mintAuthority({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
 const [OLD_CA, NEW_CA] = [await ca("old"), await ca("new")];
-const document = (pem: string, more: string): string =>
-  `role: single\nnode: {name: n1}\napi:\n  enabled: true\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n${more}`;
+const document = (pem: string, extraYaml: string): string =>
+  `role: single\nnode: {name: n1}\napi:\n  enabled: true\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n${extraYaml}`;
 const OLD = document(OLD_CA, "");
-/** An add-on, whose release is waited for; a stack, whose folder is new; timers; a new CA. */
+/** The new document adds an add-on whose release is awaited, a stack in a new directory, timers and a new CA. */
 const NEW = document(
   NEW_CA,
   `addons: [{name: ingress, chart: "oci://r.example.com/ingress"}]
@@ -38,7 +38,7 @@ upgrades: {automatic: download}
 
 afterAll(removeServices);
 
-class Rig {
+class Fixture {
   readonly one: GateService = gateService(OLD, fakeK0s({ slowness: 0 }), { isInMemory: true });
   dependencies: ApplyDependencies = this.#fit(this.one.dependencies);
   isKept = false;
@@ -53,17 +53,17 @@ class Rig {
     return Object.assign(dependencies, { holdFor: () => this.#late.promise, lastConnection: () => 1 });
   }
 
-  /** The operation, or why it could not be made. */
+  /** Applies the new document and returns the operation ID. Throws if the apply is refused. */
   async make(): Promise<string> {
     const request = { text: NEW, requester, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 };
-    const made = await serveApply(this.dependencies, request);
-    if (made.kind === "refused") throw new Error(made.body.error);
-    return made.answer.operation ?? "";
+    const outcome = await serveApply(this.dependencies, request);
+    if (outcome.kind === "refused") throw new Error(outcome.body.error);
+    return outcome.answer.operation ?? "";
   }
 
   async tell(id: string, word: "confirm" | "take-back"): Promise<void> {
-    const told = await resumeApply(this.dependencies, id, { word, teller });
-    this.isKept ||= told.kind === "answer";
+    const outcome = await resumeApply(this.dependencies, id, { word, teller });
+    this.isKept ||= outcome.kind === "answer";
   }
 
   async start(bootId?: string): Promise<void> {
@@ -73,7 +73,7 @@ class Rig {
     await goOnWaiting(this.dependencies);
   }
 
-  /** Whatever still waits is confirmed, or its time is over. */
+  /** Confirms any operation that is still waiting, or lets its confirmation time expire. */
   async end(how: "confirm" | "late"): Promise<void> {
     const open = this.one.state().operations.running();
     if (open === undefined) return;
@@ -99,14 +99,14 @@ class Rig {
   }
 }
 
-const asOld = new Rig().shape();
-const asNew = await (async () => {
-  const rig = new Rig();
-  await rig.tell(await rig.make(), "confirm");
-  return rig.shape();
+const oldState = new Fixture().shape();
+const newState = await (async () => {
+  const fixture = new Fixture();
+  await fixture.tell(await fixture.make(), "confirm");
+  return fixture.shape();
 })();
 
-/** Whether it went through. */
+/** Returns true if `work` finished without the machine dying. */
 async function survives(work: () => Promise<void>): Promise<boolean> {
   try {
     await work();
@@ -117,115 +117,118 @@ async function survives(work: () => Promise<void>): Promise<boolean> {
   }
 }
 
-function judge(rig: Rig): void {
-  const [operation] = rig.one.state().operations.list();
-  const isNew = rig.one.state().baseline.get()?.document.text === NEW;
-  expect(rig.shape()).toEqual(isNew ? asNew : asOld);
-  expect(rig.one.state().operations.running()).toBeUndefined();
+function expectConsistent(fixture: Fixture): void {
+  const [operation] = fixture.one.state().operations.list();
+  const isNew = fixture.one.state().baseline.get()?.document.text === NEW;
+  expect(fixture.shape()).toEqual(isNew ? newState : oldState);
+  expect(fixture.one.state().operations.running()).toBeUndefined();
   if (operation !== undefined) {
     const { phase, failureReason, steps } = operation;
     const isApplied = phase === "succeeded" || failureReason?.includes("it had been recorded") === true;
     expect([isApplied, phase === "succeeded"]).toEqual([isNew, steps.at(-1)?.state === "done"]);
   }
-  if (rig.isKept) expect(isNew).toBe(true);
-  rig.one.state().close();
+  if (fixture.isKept) expect(isNew).toBe(true);
+  fixture.one.state().close();
   removeServices();
 }
 
-/** `work` dies at each of its calls; after each death the node starts again. What came of it, in order. */
-async function dieEverywhere(
-  work: (rig: Rig) => Promise<void>,
-  { fate, after }: { readonly fate: "before" | "after"; readonly after: (rig: Rig) => Promise<void> },
+/**
+ * Crashes `work` at each of its calls and restarts the node each time. Returns, for each crash point in order, whether
+ * the new document was kept.
+ */
+async function crashAtEveryCall(
+  work: (fixture: Fixture) => Promise<void>,
+  { fate, after }: { readonly fate: "before" | "after"; readonly after: (fixture: Fixture) => Promise<void> },
 ): Promise<readonly boolean[]> {
   const kept: boolean[] = [];
-  for (let at = 1; ; at += 1) {
-    const rig = new Rig();
-    rig.one.fake.dieAt(at, fate);
-    const isThrough = await survives(() => work(rig));
-    if (!isThrough) await after(rig);
-    kept.push(rig.one.state().baseline.get()?.document.text === NEW);
-    judge(rig);
-    if (isThrough) return kept;
-    expect(at).toBeLessThan(500);
+  for (let callNumber = 1; ; callNumber += 1) {
+    const fixture = new Fixture();
+    fixture.one.fake.dieAt(callNumber, fate);
+    const isCompleted = await survives(() => work(fixture));
+    if (!isCompleted) await after(fixture);
+    kept.push(fixture.one.state().baseline.get()?.document.text === NEW);
+    expectConsistent(fixture);
+    if (isCompleted) return kept;
+    expect(callNumber).toBeLessThan(500);
   }
 }
 
-const confirmed = async (rig: Rig): Promise<void> => rig.tell(await rig.make(), "confirm");
-const cancelled = async (rig: Rig): Promise<void> => rig.tell(await rig.make(), "take-back");
+const confirmed = async (fixture: Fixture): Promise<void> => fixture.tell(await fixture.make(), "confirm");
+const cancelled = async (fixture: Fixture): Promise<void> => fixture.tell(await fixture.make(), "take-back");
 
-const cut = async (rig: Rig): Promise<void> => {
-  rig.one.fake.boot();
-  await rig.start("the-next-boot");
+const powerCycle = async (fixture: Fixture): Promise<void> => {
+  fixture.one.fake.boot();
+  await fixture.start("the-next-boot");
 };
 const killed =
   (how: "confirm" | "late") =>
-  async (rig: Rig): Promise<void> => {
-    rig.one.fake.respawn();
-    await rig.start();
-    await rig.end(how);
+  async (fixture: Fixture): Promise<void> => {
+    fixture.one.fake.respawn();
+    await fixture.start();
+    await fixture.end(how);
   };
 
-describe.each(["before", "after"] as const)("dead %s each call", (fate) => {
+describe.each(["before", "after"] as const)("with a crash %s each call", (fate) => {
   test(
-    "a power cut, up to the confirmation: old or new",
+    "a power loss up to the confirmation leaves either the old or the new state",
     async () => {
-      const kept = await dieEverywhere(confirmed, { fate, after: cut });
+      const kept = await crashAtEveryCall(confirmed, { fate, after: powerCycle });
       expect([kept[0], kept.at(-1)]).toEqual([false, true]);
     },
     TIMEOUT_MS,
   );
 
   test(
-    "the program alone, and who confirms comes back: what waits is kept then",
+    "a waiting change survives a process crash and can still be confirmed",
     async () => {
-      const kept = await dieEverywhere(confirmed, { fate, after: killed("confirm") });
+      const kept = await crashAtEveryCall(confirmed, { fate, after: killed("confirm") });
       expect([kept[0], kept.at(-1)]).toEqual([false, true]);
     },
     TIMEOUT_MS,
   );
 
   test(
-    "the program alone, and nobody comes back: old, unless it was recorded",
+    "an unconfirmed change is rolled back after a process crash, unless it was already recorded",
     async () => {
-      await dieEverywhere(confirmed, { fate, after: killed("late") });
+      await crashAtEveryCall(confirmed, { fate, after: killed("late") });
     },
     TIMEOUT_MS,
   );
 
   test(
-    "while it is taken back, by a power cut or alone: what is half put back can't be confirmed any more",
+    "a partly rolled-back change can no longer be confirmed after a power loss or process crash",
     async () => {
-      const kept = await dieEverywhere(cancelled, { fate, after: cut });
+      const kept = await crashAtEveryCall(cancelled, { fate, after: powerCycle });
       expect(kept.filter(Boolean)).toEqual([]);
-      await dieEverywhere(cancelled, { fate, after: killed("confirm") });
+      await crashAtEveryCall(cancelled, { fate, after: killed("confirm") });
     },
     TIMEOUT_MS,
   );
 
   test(
-    "again while the next start goes on with it",
+    "a second crash during recovery still leaves either the old or the new state",
     async () => {
-      for (let at = 1, isThrough = false; !isThrough; at += 1) {
-        const rig = new Rig();
-        const id = await rig.make();
-        rig.one.fake.respawn();
-        rig.one.fake.dieAt(at, fate);
-        isThrough = await survives(async () => {
-          await rig.start();
-          await rig.tell(id, "confirm");
+      for (let callNumber = 1, isCompleted = false; !isCompleted; callNumber += 1) {
+        const fixture = new Fixture();
+        const id = await fixture.make();
+        fixture.one.fake.respawn();
+        fixture.one.fake.dieAt(callNumber, fate);
+        isCompleted = await survives(async () => {
+          await fixture.start();
+          await fixture.tell(id, "confirm");
         });
-        if (!isThrough) await cut(rig);
-        judge(rig);
+        if (!isCompleted) await powerCycle(fixture);
+        expectConsistent(fixture);
       }
     },
     TIMEOUT_MS,
   );
 });
 
-test("the control: a record that comes before the files are put back is found", async () => {
-  const rig = new Rig();
-  const id = await rig.make();
-  await rig.tell(id, "take-back");
-  rig.one.fake.put("/etc/k0s/k0s.yaml", "of neither");
-  expect(() => judge(rig)).toThrow();
+test("negative control: detects a file that matches neither the old nor the new state", async () => {
+  const fixture = new Fixture();
+  const id = await fixture.make();
+  await fixture.tell(id, "take-back");
+  fixture.one.fake.put("/etc/k0s/k0s.yaml", "of neither");
+  expect(() => expectConsistent(fixture)).toThrow();
 });

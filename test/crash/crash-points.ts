@@ -1,6 +1,6 @@
 /**
- * An operation dies at every call that it makes of the machine, in every way, and is run again from what is durable:
- * the end must be the same as without. What counts as the same, and what may never happen, each operation says.
+ * Crashes an operation at every host call, in every crash mode, and runs it again from the durable state. The end state
+ * must equal that of an undisturbed run. Each operation defines what counts as equal and what must never happen.
  */
 import type { Fate } from "../support/fake-call.ts";
 import type { FakeHost } from "../support/fake-host.ts";
@@ -10,26 +10,32 @@ import type { Remains } from "./volatile-disk.ts";
 
 export interface Subject {
   readonly host: FakeHost;
-  /** One run of the operation; why it failed, if it did. */
+  /** Runs the operation once. Returns the failure message, or undefined on success. */
   run(): Promise<string | undefined>;
-  /** Power goes and comes back. */
+  /** Simulates a power loss and the following boot. */
   powerCut(remains: () => Remains): void;
-  /** How far a tool that syncs in between has come when power goes in the middle of it. */
+  /** Sets how many stages a tool that syncs between stages completes before a power loss interrupts it. */
   tear?(stage: number): void;
-  /** What must never happen and did. */
+  /** Returns the invariant violations observed so far. */
   violations(): readonly string[];
-  /** What is durable and matters, as text. */
+  /** Serializes the durable state that is compared with an undisturbed run. */
   state(): string;
-  /** What an interrupted run must not choose anew, read after it: the next runs must keep it. */
+  /** Returns the choices, such as UUIDs, that an interrupted run has made and that later runs must keep. */
   promises(): readonly string[];
-  /** All that the next boot can depend on: deaths that leave the same are one and the same. */
+  /**
+   * Serializes everything that the next boot can depend on. Crashes that leave the same fingerprint are equivalent and
+   * are tested once.
+   */
   fingerprint(): string;
 }
 
 export interface Point {
   readonly call: number;
   readonly fate: Fate;
-  /** What is left of what was not flushed; `alive`: all, for only the process died and the machine ran on. */
+  /**
+   * What happens to unflushed writes. `alive` keeps all of them, because only the process died and the machine kept
+   * running.
+   */
   readonly cache: "dropped" | "kept" | "mixed" | "alive";
   readonly stage?: number;
 }
@@ -54,18 +60,18 @@ export const WAYS: readonly Way[] = [
   { fate: "after", cache: "mixed" },
 ];
 
-/** Power cuts alone. */
+/** The crash modes that are power losses, excluding failed calls and process crashes. */
 export const CUTS = WAYS.filter(({ fate, cache }) => fate !== "fails" && cache !== "alive");
 
 export interface Survey {
-  /** Calls of one undisturbed run. */
+  /** The number of host calls in an undisturbed run. */
   readonly calls: number;
-  /** Deaths that were tried: each that leaves something else than another. */
+  /** The number of distinct crashes that were tested. */
   readonly deaths: number;
   readonly flaws: readonly Flaw[];
 }
 
-function remainsOf(cache: Point["cache"], seed: number): () => Remains {
+function createCacheFateChooser(cache: Point["cache"], seed: number): () => Remains {
   if (cache !== "mixed") return () => (cache === "kept" ? "kept" : "lost");
   const random = seeded(seed);
   return () => {
@@ -74,33 +80,37 @@ function remainsOf(cache: Point["cache"], seed: number): () => Remains {
   };
 }
 
-/** A control ends with its first flaw. */
+/**
+ * Crashes the subject at each of its host calls and reports every run that does not recover. With `isControl` (a
+ * negative control) it stops at the first failure.
+ */
 export async function survey(
-  make: (onCall?: () => void) => Subject,
+  createSubject: (onCall?: () => void) => Subject,
   { ways = WAYS, isControl = false }: { readonly ways?: readonly Way[]; readonly isControl?: boolean } = {},
 ): Promise<Survey> {
-  const prints: string[] = [];
-  const whole: Subject = make(() => prints.push(whole.fingerprint()));
-  const failure = await whole.run();
+  const fingerprints: string[] = [];
+  const reference: Subject = createSubject(() => fingerprints.push(reference.fingerprint()));
+  const failure = await reference.run();
   if (failure !== undefined) throw new Error(`undisturbed it fails: ${failure}`);
-  const calls = prints.length;
-  prints.push(whole.fingerprint());
-  // What was reported as done is durable.
-  whole.powerCut(() => "lost");
-  const wanted = whole.state();
-  if (whole.violations().length > 0) throw new Error(`undisturbed: ${whole.violations().join("; ")}`);
+  const calls = fingerprints.length;
+  fingerprints.push(reference.fingerprint());
+  // Cut the power after the successful run too, because anything reported as done must be durable.
+  reference.powerCut(() => "lost");
+  const expected = reference.state();
+  if (reference.violations().length > 0) throw new Error(`undisturbed: ${reference.violations().join("; ")}`);
   const flaws: Flaw[] = [];
   let deaths = 0;
   for (let call = 1; call <= calls; call += 1) {
-    // Most calls only look: a death before, in and after such a one leaves what the one before left.
-    const isNewBefore = prints[call - 1] !== prints[call - 2];
-    const isChange = prints[call] !== prints[call - 1];
-    for (const [index, way] of ways.entries()) {
-      if (way.fate !== "fails" && !(way.fate === "before" ? isNewBefore : isChange)) continue;
-      if (way.fate !== "fails") deaths += 1;
-      const point = { call, ...way };
-      const subject = make();
-      for (const problem of await disturbed(subject, point, wanted, call * WAYS.length + index))
+    // Most calls only read. A crash before, during or after such a call leaves the same state as the previous one, so
+    // it is skipped.
+    const isNewBefore = fingerprints[call - 1] !== fingerprints[call - 2];
+    const isChange = fingerprints[call] !== fingerprints[call - 1];
+    for (const [index, mode] of ways.entries()) {
+      if (mode.fate !== "fails" && !(mode.fate === "before" ? isNewBefore : isChange)) continue;
+      if (mode.fate !== "fails") deaths += 1;
+      const point = { call, ...mode };
+      const subject = createSubject();
+      for (const problem of await crashAndRecover(subject, point, expected, call * WAYS.length + index))
         flaws.push({ ...point, name: subject.host.calls[call - 1] ?? "", problem });
       if (isControl && flaws.length > 0) return { calls, deaths, flaws };
     }
@@ -108,7 +118,12 @@ export async function survey(
   return { calls, deaths, flaws };
 }
 
-async function disturbed(subject: Subject, point: Point, wanted: string, seed: number): Promise<readonly string[]> {
+async function crashAndRecover(
+  subject: Subject,
+  point: Point,
+  expected: string,
+  seed: number,
+): Promise<readonly string[]> {
   const { host } = subject;
   const problems: string[] = [];
   if (point.stage !== undefined) subject.tear?.(point.stage);
@@ -123,23 +138,22 @@ async function disturbed(subject: Subject, point: Point, wanted: string, seed: n
     isDead = true;
   }
   const promised = subject.promises();
-  // A call that failed, or a process that died alone, is followed by a try in the same boot.
+  // After a failed call or a process crash, the retry happens in the same boot.
   if (isDead && point.cache === "alive") host.respawn();
-  else if (isDead) subject.powerCut(remainsOf(point.cache, seed));
+  else if (isDead) subject.powerCut(createCacheFateChooser(point.cache, seed));
   const failure = await subject.run();
   if (failure !== undefined) problems.push(`the next run fails: ${failure}`);
   subject.powerCut(() => "lost");
   const state = subject.state();
-  if (state !== wanted) problems.push(`it is not as without: ${difference(wanted, state)}`);
+  if (state !== expected) problems.push(`it is not as without: ${describeFirstDifference(expected, state)}`);
   for (const promise of promised)
     if (!subject.promises().includes(promise)) problems.push(`${promise} was chosen anew`);
   problems.push(...subject.violations());
   return problems;
 }
 
-/** The first lines that differ. */
-function difference(wanted: string, found: string): string {
-  const [a, b] = [wanted.split("\n"), found.split("\n")];
+function describeFirstDifference(expected: string, found: string): string {
+  const [a, b] = [expected.split("\n"), found.split("\n")];
   const at = a.findIndex((line, index) => line !== b[index]);
   return `wanted ${a[at]}, got ${b[at]}`;
 }

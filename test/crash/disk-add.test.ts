@@ -1,4 +1,4 @@
-/** Storage that is added to a node in service: what is refused, what is taken back, and a cut at every call. */
+/** Tests adding storage to a node in service: refusals, rollbacks and a crash at every call. */
 // budget: 900 s
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { expectedNode } from "../../apply/expected.ts";
@@ -25,17 +25,17 @@ const RAW = "{ name: raw, device: { serial: BLANK }, filesystem: none }";
 const MIRROR =
   "raid: [{ name: data, level: 1, devices: [{ serial: A }, { serial: B }], mountPoint: /srv/data, wipe: true }]\n";
 const withDisks = (...disks: readonly string[]): string => `${BARE}disks: [${disks.join(", ")}]\n`;
-const GROWN = withDisks(MEDIA) + MIRROR;
+const DOCUMENT_WITH_STORAGE = withDisks(MEDIA) + MIRROR;
 
-function rig(onCall?: () => void, running = BARE) {
+function setUp(onCall?: () => void, running = BARE) {
   const machine = new BlockMachine(disksOf());
-  const pointOf = (unit: string): string => `/${unit.replace(/\.mount$/, "").replaceAll("-", "/")}`;
+  const mountPointOf = (unit: string): string => `/${unit.replace(/\.mount$/, "").replaceAll("-", "/")}`;
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
     programs: { ...diskTools(machine), ...raidTools(machine) },
     newUnits: (name) => ({
       onStart: (fake) => mountUnit(machine, name, fake),
-      onStop: () => void (machine.mounts = machine.mounts.filter(({ point }) => point !== pointOf(name))),
+      onStop: () => void (machine.mounts = machine.mounts.filter(({ point }) => point !== mountPointOf(name))),
     }),
   });
   machine.publish(host);
@@ -49,20 +49,22 @@ function rig(onCall?: () => void, running = BARE) {
   return { machine, host, node, state: node.state, written, mounts, reboot };
 }
 
-function subject(onCall?: () => void, sabotage = (node: DiskAdding) => node): Subject {
-  const { machine, host, node: sound, state, written, mounts } = rig(onCall);
-  const node = sabotage(sound);
-  const isAdded = (): boolean => state.baseline.get()?.document.text === GROWN;
-  const isToldOfSource = (): boolean => state.events.last().some(({ message }) => message.includes("old document"));
+function createSubject(onCall?: () => void, sabotage = (node: DiskAdding) => node): Subject {
+  const { machine, host, node: intactNode, state, written, mounts } = setUp(onCall);
+  const node = sabotage(intactNode);
+  const isAdded = (): boolean => state.baseline.get()?.document.text === DOCUMENT_WITH_STORAGE;
+  const hasWarnedAboutConfigFile = (): boolean =>
+    state.events.last().some(({ message }) => message.includes("old document"));
   return {
     host,
     async run() {
-      const cut = state.operations.running();
+      const interrupted = state.operations.running();
       await resumeAddition(node);
-      const resumed = cut === undefined ? undefined : state.operations.get(cut.id);
-      // Once a step was planned, a cut is gone on with by the node alone; anything else the operator asks for again.
+      const resumed = interrupted === undefined ? undefined : state.operations.get(interrupted.id);
+      // Once steps were planned, the node resumes an interrupted addition by itself. Otherwise the operator must
+      // request it again.
       if (resumed !== undefined && resumed.steps.length > 0) return resumed.failureReason;
-      return isAdded() ? undefined : addStorage(node, GROWN);
+      return isAdded() ? undefined : addStorage(node, DOCUMENT_WITH_STORAGE);
     },
     powerCut(remains) {
       machine.powerCut(remains);
@@ -79,7 +81,7 @@ function subject(onCall?: () => void, sabotage = (node: DiskAdding) => node): Su
         kept: host
           .paths("/var/lib/corium/etc")
           .flatMap((path) => (path.endsWith("config.yaml") ? [] : [path, host.text(path)])),
-        hasSource: host.text(node.paths.config) === GROWN || isToldOfSource(),
+        hasSource: host.text(node.paths.config) === DOCUMENT_WITH_STORAGE || hasWarnedAboutConfigFile(),
         owned: state.owned.list().map(({ name, uuid, filesystemUuid }) => [name, uuid, filesystemUuid]),
         drift: Object.entries(state.baseline.get()?.rendered ?? {}).map(
           ([path, sum]) => sha256Of(host.text(path) ?? "") !== sum,
@@ -108,75 +110,75 @@ function subject(onCall?: () => void, sabotage = (node: DiskAdding) => node): Su
   };
 }
 
-test("power lost, the daemon killed or a call failed anywhere: it ends in the same node, no other disk was written", async () => {
-  const { calls, deaths, flaws } = await survey(subject);
+test("reaches the same end state and writes no other disk after a power loss, daemon crash or failed call at any point", async () => {
+  const { calls, deaths, flaws } = await survey(createSubject);
   expect(flaws.slice(0, 5)).toEqual([]);
   expect(calls).toBeGreaterThan(200);
   expect(deaths).toBeGreaterThan(150);
 });
 
-test("the check can fail: a node that does not remember what it began", async () => {
+test("negative control: detects a node that does not record the addition it started", async () => {
   const forgetful = (node: DiskAdding): DiskAdding => ({
     ...node,
     state: { ...node.state, meta: { ...node.state.meta, set: () => undefined } },
   });
-  const { flaws } = await survey((onCall) => subject(onCall, forgetful), { ways: CUTS, isControl: true });
+  const { flaws } = await survey((onCall) => createSubject(onCall, forgetful), { ways: CUTS, isControl: true });
   expect(flaws[0]?.problem).toMatch(/the next run fails/);
 });
 
-test("afterwards the node's records have it, and what it had before was not written again", async () => {
-  const { machine, host, node, state, mounts, reboot } = rig();
+test("records the new storage and does not rewrite existing disks", async () => {
+  const { machine, host, node, state, mounts, reboot } = setUp();
   expect(await addStorage(node, withDisks(MEDIA))).toBeUndefined();
   const writesOfC = () => machine.disks.find(({ serial }) => serial === "C")?.writes;
   const [writes, hash] = [writesOfC(), state.baseline.get()?.inputHash];
-  expect(await addStorage(node, GROWN)).toBeUndefined();
+  expect(await addStorage(node, DOCUMENT_WITH_STORAGE)).toBeUndefined();
   expect(writesOfC()).toBe(writes);
   reboot();
   expect(mounts()).toEqual(["/srv/data corium-data", "/srv/media corium-media"]);
-  const [baseline, document] = [state.baseline.get(), node.parse(GROWN, 0).document];
+  const [baseline, document] = [state.baseline.get(), node.parse(DOCUMENT_WITH_STORAGE, 0).document];
   if (baseline === undefined || document === undefined) throw new Error("nothing is recorded");
   expect(baseline.inputHash).not.toBe(hash);
   const { files } = expectedNode({ document, node: baseline, owned: state.owned.list() });
   expect(Object.keys(baseline.rendered)).toHaveLength(3);
   for (const [path, sum] of Object.entries(baseline.rendered))
     expect(sha256Of(files.get(path)?.content ?? "")).toBe(sum);
-  expect(host.text(node.paths.config)).toBe(GROWN);
-  expect(state.documents.list().map(({ text }) => text)).toEqual([GROWN, withDisks(MEDIA), BARE]);
+  expect(host.text(node.paths.config)).toBe(DOCUMENT_WITH_STORAGE);
+  expect(state.documents.list().map(({ text }) => text)).toEqual([DOCUMENT_WITH_STORAGE, withDisks(MEDIA), BARE]);
   expect(state.events.last().map(({ message }) => message)).toContain("raid[data] added to the node");
 });
 
-describe("refused, with nothing written", () => {
+describe("refuses without writing anything", () => {
   const disk = (serial: string, point = "/srv/new", more = ""): string =>
     withDisks(MEDIA, RAW, `{ name: new, device: { serial: ${serial} }, mountPoint: ${point}${more} }`);
   const at = (point: string): string => disk("D", point, ", wipe: true");
   const cases: Readonly<Record<string, readonly [string, RegExp]>> = {
-    "nothing new": [withDisks(MEDIA, RAW), /no entry of disks, raid or luks that this node lacks/],
-    "another change beside it": [at("/srv/new").replace("n1", "n2"), /also changes node\.name/],
-    "an entry that goes": [withDisks(MEDIA) + MIRROR, /also changes disks\[raw\]/],
+    "a document with no new storage": [withDisks(MEDIA, RAW), /no entry of disks, raid or luks that this node lacks/],
+    "a document that also changes another field": [at("/srv/new").replace("n1", "n2"), /also changes node\.name/],
+    "a document that removes an entry": [withDisks(MEDIA) + MIRROR, /also changes disks\[raw\]/],
     "a disk with data": [disk("D"), /disks\[new\]\.device: disk .*serial D.* holds data/],
     "a raw disk in service, which looks blank": [
       withDisks(MEDIA, RAW, "{ name: new, device: /dev/sdf, wipe: true }"),
       /serial BLANK.* belongs to disks\[raw\]/,
     ],
     "a mounted disk": [withDisks(MEDIA, RAW, "{ name: new, device: /dev/sdc, wipe: true }"), /in use by a mount/],
-    "a folder of k0s": [at("/var/lib/k0s/etcd"), /a folder that k0s uses/],
-    "a folder above one of k0s": [at("/opt/cni"), /a folder that k0s uses/],
-    "a folder with a file in it": [at("/srv/full"), /is not empty.*precious/],
-    "a file": [at("/srv/full/precious"), /is no folder/],
-    "a link": [at("/srv/link/below"), /through a link/],
+    "a mount point inside a k0s directory": [at("/var/lib/k0s/etcd"), /a folder that k0s uses/],
+    "a mount point above a k0s directory": [at("/opt/cni"), /a folder that k0s uses/],
+    "a mount point that is not empty": [at("/srv/full"), /is not empty.*precious/],
+    "a mount point that is a file": [at("/srv/full/precious"), /is no folder/],
+    "a mount point behind a symlink": [at("/srv/link/below"), /through a link/],
   };
-  test.each(Object.entries(cases))("%s", async (_, [text, why]) => {
-    const { host, node, state, written } = rig();
+  test.each(Object.entries(cases))("%s", async (_, [text, expectedError]) => {
+    const { host, node, state, written } = setUp();
     expect(await addStorage(node, withDisks(MEDIA, RAW))).toBeUndefined();
     host.put("/srv/full/precious", "data");
     host.put("/srv/link", "", { kind: "symlink", target: "/var/lib/k0s" });
-    for (const isOwnLost of [false, true]) expect(await addStorage(node, text, isOwnLost)).toMatch(why);
+    for (const isOwnLost of [false, true]) expect(await addStorage(node, text, isOwnLost)).toMatch(expectedError);
     expect(written()).toEqual(["C"]);
     expect(state.operations.list()).toHaveLength(1);
   });
 
-  test("a volume on an array in service, and a point in a mount that is away", async () => {
-    const { machine, node } = rig();
+  test("a volume on an array that is in use, and a mount point inside an unmounted filesystem", async () => {
+    const { machine, node } = setUp();
     const bare = MIRROR.replace("mountPoint: /srv/data", "filesystem: none");
     expect(await addStorage(node, withDisks(MEDIA) + bare)).toBeUndefined();
     const volume = "luks: [{ name: v, device: /dev/md/data, unlock: passphrase, passphrase: long enough to be one }]\n";
@@ -188,8 +190,8 @@ describe("refused, with nothing written", () => {
     );
   });
 
-  test("a raw disk in service was overwritten where the node had lost its records, or the disk had been swapped", async () => {
-    const { node, state, written } = rig(undefined, withDisks(RAW));
+  test("a raw disk that is in use, even if the node lost its records or the disk was swapped", async () => {
+    const { node, state, written } = setUp(undefined, withDisks(RAW));
     const text = withDisks(RAW, "{ name: new, device: /dev/sdf, mountPoint: /srv/new }");
     expect(await addStorage(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
     state.owned.put({ kind: "disk", name: "raw", uuid: "u", disks: [{ serial: "BLANK", sizeBytes: 1 }] });
@@ -197,22 +199,27 @@ describe("refused, with nothing written", () => {
     expect(written()).toEqual([]);
   });
 
-  test("an apply names the verb", async () => {
-    const request = { text: GROWN, ownPatch: false, isDryRun: true, requester: { kind: "local" } } as const;
-    expect(await serveApply(rig().node, request)).toMatchObject({
+  test("new storage in an apply, and suggests cctl disk add", async () => {
+    const request = {
+      text: DOCUMENT_WITH_STORAGE,
+      ownPatch: false,
+      isDryRun: true,
+      requester: { kind: "local" },
+    } as const;
+    expect(await serveApply(setUp().node, request)).toMatchObject({
       status: 409,
       body: { reason: "immutable", error: expect.stringContaining("`cctl disk add ADDR --file FILE`") },
     });
   });
 });
 
-describe("taken back", () => {
-  test("the last mount fails: nothing of it is left in the node, also after a cut anywhere; then it is taken over", async () => {
-    let isCut = true;
-    for (let call = 1; isCut; call += 1) {
-      const { machine, host, node, state, mounts, reboot } = rig();
+describe("rolling back an addition", () => {
+  test("leaves nothing behind when the last mount fails, even after a power loss, and a retry adopts the disks", async () => {
+    let wasInterrupted = true;
+    for (let call = 1; wasInterrupted; call += 1) {
+      const { machine, host, node, state, mounts, reboot } = setUp();
       const chattr: FakeProgram = ({ argv }, fake) => {
-        // Somebody writes into the second mount point while the first is mounted.
+        // Simulate someone writing into the second mount point while the first is being mounted.
         if (argv.join(" ") !== "chattr +i /srv/data") return "";
         fake.put("/srv/media/late", "data");
         fake.sync();
@@ -220,12 +227,12 @@ describe("taken back", () => {
         return "";
       };
       host.programs.set("chattr", chattr);
-      isCut = await addStorage(node, GROWN).then(
+      wasInterrupted = await addStorage(node, DOCUMENT_WITH_STORAGE).then(
         () => false,
         (thrown: unknown) => thrown instanceof MachineDied,
       );
       host.programs.set("chattr", () => "");
-      if (isCut) reboot();
+      if (wasInterrupted) reboot();
       await resumeAddition(node);
       expect(state.operations.list()).toMatchObject([
         { phase: "rolled-back", failureReason: expect.stringContaining("not empty") },
@@ -237,14 +244,14 @@ describe("taken back", () => {
         [],
       ]);
       expect(state.baseline.get()?.document.text).toBe(BARE);
-      if (!isCut) break;
-      expect(await addStorage(node, GROWN.replace("/srv/media", "/srv/other"))).toBeUndefined();
+      if (!wasInterrupted) break;
+      expect(await addStorage(node, DOCUMENT_WITH_STORAGE.replace("/srv/media", "/srv/other"))).toBeUndefined();
       expect(machine.violations).toEqual([]);
     }
   });
 
-  test("after a cut a kernel's name means another disk, which is not touched", async () => {
-    const { host, node, state, written, reboot } = rig();
+  test("does not touch a different disk that has the same kernel name after a power loss", async () => {
+    const { host, node, state, written, reboot } = setUp();
     host.programs.set("mkfs.ext4", (_, fake) => (fake.dieAt(1, "before"), ""));
     const text = withDisks("{ name: new, device: /dev/sdc, mountPoint: /srv/new, wipe: true }");
     await expect(addStorage(node, text)).rejects.toBeInstanceOf(MachineDied);
@@ -254,8 +261,8 @@ describe("taken back", () => {
     expect(written()).toEqual([]);
   });
 
-  test("a disk that was agreed to as blank got data while the node was off, and was wiped", async () => {
-    const { machine, host, node, state, written, reboot } = rig();
+  test("does not wipe a confirmed blank disk that received data while the node was off", async () => {
+    const { machine, host, node, state, written, reboot } = setUp();
     const mkfs = host.programs.get("mkfs.xfs");
     if (mkfs === undefined) throw new Error("no mkfs");
     host.programs.set("mkfs.xfs", (_, fake) => (fake.dieAt(1, "before"), ""));
@@ -270,9 +277,9 @@ describe("taken back", () => {
   });
 });
 
-test("a disk and an array of one name were expected with the same filesystem, which showed as drift", async () => {
-  const { host, node, state } = rig();
-  const text = GROWN.replace("name: media", "name: data");
+test("reports no drift for a disk and an array with the same name", async () => {
+  const { host, node, state } = setUp();
+  const text = DOCUMENT_WITH_STORAGE.replace("name: media", "name: data");
   expect(await addStorage(node, text)).toBeUndefined();
   const [baseline, document] = [state.baseline.get(), node.parse(text, 0).document];
   if (baseline === undefined || document === undefined) throw new Error("nothing is recorded");
@@ -280,30 +287,35 @@ test("a disk and an array of one name were expected with the same filesystem, wh
   for (const path of Object.keys(baseline.rendered)) expect(files.get(path)?.content).toBe(host.text(path) ?? "");
 });
 
-test("POST /v1/disks/add shows serials and what is lost, and carries out only the plan that it showed", async () => {
-  const { machine, node, written, mounts } = rig();
+test("POST /v1/disks/add shows serials and the data to be erased, and executes only the plan it showed", async () => {
+  const { machine, node, written, mounts } = setUp();
   let ended: Promise<void> | undefined;
   const { call } = await fakeApi({
     diskAdditions: {
       plan: (request) => lookAtAddition(node, request),
       begin(planned, requester) {
-        const begun = beginAddition(node, planned, requester);
-        if (begun.kind === "begun") ended = begun.ended;
-        return begun;
+        const started = beginAddition(node, planned, requester);
+        if (started.kind === "begun") ended = started.ended;
+        return started;
       },
     },
   });
   const plan = async () =>
-    (await call("POST", "/v1/disks/add?dryRun=true", { json: { document: GROWN } }))
+    (await call("POST", "/v1/disks/add?dryRun=true", { json: { document: DOCUMENT_WITH_STORAGE } }))
       .json as unknown as AddStorageAnswer;
   const add = async (more: object) =>
-    (await call("POST", "/v1/disks/add", { json: { document: GROWN, ...more } })).status;
+    (await call("POST", "/v1/disks/add", { json: { document: DOCUMENT_WITH_STORAGE, ...more } })).status;
   const { disks, confirmation } = await plan();
   expect(disks.join("\n")).toMatch(
     /raid\[data\]: .*serial A.* LOST FOR GOOD: .*ext4 "OLD"[^]*serial C.* shows no data/,
   );
   expect(
-    (await call("POST", "/v1/disks/add", { json: { document: GROWN, confirmation }, as: operator("operator") })).status,
+    (
+      await call("POST", "/v1/disks/add", {
+        json: { document: DOCUMENT_WITH_STORAGE, confirmation },
+        as: operator("operator"),
+      })
+    ).status,
   ).toBe(403);
   expect([await add({}), await add({ confirmation, wipeOwn: true })]).toEqual([409, 409]);
   machine.disks

@@ -1,4 +1,7 @@
-/** util-linux, udev and mkfs on a block machine: what the steps of disks/ and their inventory call. */
+/**
+ * Fakes the util-linux, udev and mkfs commands that the steps in disks/ and the disk inventory call, on the simulated
+ * block layer.
+ */
 import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import type { BlockMachine, Device, Tools } from "./block-machine.ts";
@@ -6,10 +9,12 @@ import { flush, MD_OFFSET, memberOf, read, superOf, tableOn, write } from "./blo
 
 export const failed = (stderr: string, exitCode = 1): Partial<ExecResult> => ({ exitCode, stderr: `${stderr}\n` });
 
-/** The last words of most command lines. */
 export const last = (argv: readonly string[]): string => argv.at(-1) ?? "";
 
-/** A tool of one device, which it names last; it flushes at its end, unless power goes first. */
+/**
+ * Creates a fake program that operates on the device named by its last argument, and fails if that device does not
+ * exist.
+ */
 export const onDevice =
   (
     machine: BlockMachine,
@@ -19,25 +24,28 @@ export const onDevice =
     const path = last(argv).split(" ")[0] ?? "";
     const device = machine.find(path);
     if (device === undefined) return failed(`${argv[0]}: cannot open ${path}: No such file or directory`);
-    const answer = work(device, argv, fake);
-    return answer;
+    const output = work(device, argv, fake);
+    return output;
   };
 
-/** Flushed by the tool itself, as its last act. */
+/**
+ * Flushes the device as a tool does just before it exits, unless a power loss interrupts it or tools are set not to
+ * flush.
+ */
 export function settled(machine: BlockMachine, device: Device, fake: FakeHost): void {
   if (!fake.isTearing && !machine.isLazy) flush(device);
 }
 
-interface Found {
+interface Signature {
   readonly type: string;
   readonly offset: string;
   readonly uuid?: string;
   readonly label?: string;
 }
 
-function signaturesOf(device: Device): readonly Found[] {
+function listSignatures(device: Device): readonly Signature[] {
   const [disk] = device.disks;
-  const found: Found[] = [];
+  const found: Signature[] = [];
   if (device.type === "disk" && disk !== undefined) {
     if (disk.read("0:pmbr") === true) found.push({ type: "PMBR", offset: "0x1fe" });
     for (const [name, offset] of [
@@ -57,7 +65,7 @@ function signaturesOf(device: Device): readonly Found[] {
   return found;
 }
 
-/** What wipefs, mkfs and sfdisk take away. */
+/** Erases the signatures that wipefs, mkfs and sfdisk remove. */
 export function clearSignatures(device: Device): void {
   for (const what of ["super", ...(device.type === "disk" ? ["pmbr", "table"] : [])])
     if (read(device, what) !== undefined) write(device, what, { value: null });
@@ -70,7 +78,7 @@ function blkid(device: Device): string | Partial<ExecResult> {
   const [disk] = device.disks;
   const lines: string[] = [];
   const table = device.type === "disk" && disk?.read("0:pmbr") === true ? tableOn(disk) : undefined;
-  const [content] = signaturesOf(device).filter(({ type }) => type !== "PMBR" && type !== "gpt");
+  const [content] = listSignatures(device).filter(({ type }) => type !== "PMBR" && type !== "gpt");
   if (content !== undefined) {
     lines.push(...(content.uuid === undefined ? [] : [`UUID=${content.uuid}`]));
     lines.push(...(content.label === undefined ? [] : [`LABEL=${content.label}`]), `TYPE=${content.type}`);
@@ -114,7 +122,7 @@ export function diskTools(machine: BlockMachine): Tools {
       settled(machine, device, fake);
       return "";
     });
-  const after = (argv: readonly string[], option: string): string => argv[argv.indexOf(option) + 1] ?? "";
+  const optionValue = (argv: readonly string[], option: string): string => argv[argv.indexOf(option) + 1] ?? "";
   const relabel = (labelOf: (argv: readonly string[]) => string): FakeProgram => {
     const run = (device: Device, label: string, fake: FakeHost): string | Partial<ExecResult> => {
       const found = superOf(device);
@@ -138,14 +146,19 @@ export function diskTools(machine: BlockMachine): Tools {
       return `DEVLINKS=/dev/disk/by-id/virtio-${disk.serial}\nID_SERIAL_SHORT=${disk.serial}\n`;
     },
     lsblk: ({ argv }) => {
-      // -ndo PKNAME: the disk that a partition is on.
+      // `lsblk -ndo PKNAME` prints the disk that a partition is on.
       if (argv.includes("-ndo")) return `${machine.find(last(argv))?.kernelName.replace(/\d+$/, "") ?? ""}\n`;
-      const tops = machine.devices().filter(({ type }) => type === "disk");
-      return JSON.stringify({ blockdevices: tops.map((device) => lsblkNode(machine, device)) });
+      const disks = machine.devices().filter(({ type }) => type === "disk");
+      return JSON.stringify({ blockdevices: disks.map((device) => lsblkNode(machine, device)) });
     },
     wipefs: onDevice(machine, (device, argv, fake) => {
       if (argv.includes("-J")) {
-        const signatures = signaturesOf(device).map(({ offset, type, uuid, label }) => ({ offset, type, uuid, label }));
+        const signatures = listSignatures(device).map(({ offset, type, uuid, label }) => ({
+          offset,
+          type,
+          uuid,
+          label,
+        }));
         return JSON.stringify({ signatures });
       }
       if (machine.isBusy(device))
@@ -163,15 +176,15 @@ export function diskTools(machine: BlockMachine): Tools {
       );
     }),
     "mkfs.ext4": mkfs("ext4", (argv) => ({
-      uuid: after(argv, "-U"),
-      ...(argv.includes("-L") ? { label: after(argv, "-L") } : {}),
+      uuid: optionValue(argv, "-U"),
+      ...(argv.includes("-L") ? { label: optionValue(argv, "-L") } : {}),
     })),
-    "mkfs.xfs": mkfs("xfs", (argv) => ({ uuid: after(argv, "-m").replace("uuid=", "") })),
-    "mkfs.vfat": mkfs("vfat", (argv) => ({ uuid: after(argv, "-i"), label: after(argv, "-n") })),
-    tune2fs: relabel((argv) => after(argv, "-L")),
-    xfs_admin: relabel((argv) => after(argv, "-L")),
+    "mkfs.xfs": mkfs("xfs", (argv) => ({ uuid: optionValue(argv, "-m").replace("uuid=", "") })),
+    "mkfs.vfat": mkfs("vfat", (argv) => ({ uuid: optionValue(argv, "-i"), label: optionValue(argv, "-n") })),
+    tune2fs: relabel((argv) => optionValue(argv, "-L")),
+    xfs_admin: relabel((argv) => optionValue(argv, "-L")),
     e2label: relabel(last),
-    // fsync of a device node: its pages are on the disk since the tool that wrote them ended; this flushes the disk.
+    // Syncing a device node only flushes the disk, because its pages reached the disk when the writing tool exited.
     sync: onDevice(machine, (device, _argv, fake) => {
       if (!fake.isTearing) flush(device);
       return "";

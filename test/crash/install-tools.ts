@@ -1,4 +1,7 @@
-/** sfdisk, dd, cp, mount and the like on a block machine: what an installation calls beside the tools of disks/. */
+/**
+ * Fakes sfdisk, dd, cp, mount and the other commands that an installation calls in addition to those of disks/, on the
+ * simulated block layer.
+ */
 import type { ExecRequest, ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeNode, FakeProgram } from "../support/fake-host.ts";
 import type { BlockMachine, Device, Mount, Table, Tools } from "./block-machine.ts";
@@ -10,8 +13,11 @@ const SECTOR = 512;
 const bytesOf = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
-/** A file below a mount point, as a path within that filesystem; the innermost mount counts. */
-function within(machine: BlockMachine, path: string): { readonly mount: Mount; readonly inside: string } | undefined {
+/** Returns the mount that contains a path, and the path within that filesystem. */
+function findMountFor(
+  machine: BlockMachine,
+  path: string,
+): { readonly mount: Mount; readonly inside: string } | undefined {
   for (const mount of machine.mounts) {
     const point = [mount.point, ...mount.aliases].find((each) => path.startsWith(`${each}/`));
     if (point !== undefined) return { mount, inside: path.slice(point.length) };
@@ -21,18 +27,21 @@ function within(machine: BlockMachine, path: string): { readonly mount: Mount; r
 
 function writeFile(mount: Mount, inside: string, value: string | null, owner?: string): void {
   const run = superOf(mount.device)?.run;
-  // What was written but not synced can be there as a file of size 0.
+  // A file that was written but not synced may be left with size 0.
   write(mount.device, `file:${run}:${inside}`, { value, ...(value === null ? {} : { torn: "" }) }, owner);
 }
 
-/** The Files port syncs file and folder: all that had reached the disk is durable with it. */
+/**
+ * Applies a write made through the `Files` port to the simulated disk. The port syncs the file and its directory, so
+ * everything that had already reached the disk becomes durable too.
+ */
 export function onPortWrite(machine: BlockMachine, path: string, node: FakeNode | undefined): void {
-  const found = within(machine, path);
+  const found = findMountFor(machine, path);
   if (found === undefined) return;
   const { mount, inside } = found;
   const value = node === undefined ? null : textOf(node.content);
-  // FAT keeps the size in the folder's entry, and rename writes a new one: the port's syncs make the name durable and
-  // leave the size to the next write-back (fs/fat/namei_vfat.c, vfat_rename).
+  // FAT stores the size in the directory entry, and a rename writes a new entry. The port's syncs make the name durable
+  // but leave the size to the next write-back (fs/fat/namei_vfat.c, vfat_rename).
   if (mount.type === "vfat" && value !== null) {
     writeFile(mount, inside, "");
     flush(mount.device);
@@ -43,7 +52,10 @@ export function onPortWrite(machine: BlockMachine, path: string, node: FakeNode 
   flush(mount.device);
 }
 
-/** libfdisk's order (gpt_write_disklabel): entries, then header, the backup first; each is synced before the next. */
+/**
+ * Writes a GPT in libfdisk's order (gpt_write_disklabel): the backup before the primary, and entries before header.
+ * Each part is synced before the next.
+ */
 function writeTable(machine: BlockMachine, device: Device, table: Table, fake: FakeHost, isNew: boolean): void {
   const [disk] = device.disks;
   const stages = [
@@ -55,13 +67,13 @@ function writeTable(machine: BlockMachine, device: Device, table: Table, fake: F
   ] as const;
   for (const [name, value] of fake.isTearing ? stages.slice(0, machine.tearStage) : stages) {
     disk?.write(name, { value });
-    // A new MBR takes the place of all that was in its sector.
+    // A new MBR overwrites everything else in its sector.
     if (name === "0:pmbr" && isNew) disk?.write("0:raw", { value: null });
     disk?.flush();
   }
 }
 
-const warningOf = (disk: VolatileDisk): string =>
+const gptWarning = (disk: VolatileDisk): string =>
   typeof disk.read("0:table") === "object"
     ? ""
     : "The primary GPT table is corrupt, but the backup appears OK, so that will be used.\n";
@@ -107,7 +119,7 @@ function sfdisk(machine: BlockMachine): FakeProgram {
     if (argv.includes("--json"))
       return found === undefined
         ? failed("sfdisk: does not contain a recognized partition table")
-        : { stdout: sfdiskJson(found), stderr: warningOf(disk) };
+        : { stdout: sfdiskJson(found), stderr: gptWarning(disk) };
     if (machine.isBusy(device)) return failed("sfdisk: This disk is currently in use");
     if (argv.includes("--part-label")) {
       if (found === undefined) return failed("sfdisk: no partition table");
@@ -128,8 +140,13 @@ function sfdisk(machine: BlockMachine): FakeProgram {
   };
 }
 
-/** The content of a device, a file, or `-`. */
-function contentOf(machine: BlockMachine, fake: FakeHost, request: ExecRequest, path: string): Uint8Array | undefined {
+/** Returns the content of a device, a file or standard input (`-`). */
+function readContent(
+  machine: BlockMachine,
+  fake: FakeHost,
+  request: ExecRequest,
+  path: string,
+): Uint8Array | undefined {
   const { stdin = "" } = request;
   if (path === "-") return typeof stdin === "string" ? bytesOf(stdin) : stdin instanceof Uint8Array ? stdin : undefined;
   const device = machine.find(path);
@@ -145,7 +162,7 @@ export function installTools(machine: BlockMachine): Tools {
     const node = fake.node(from);
     if (node === undefined) return failed(`cp: cannot stat '${from}': No such file or directory`);
     fake.put(to, node.content);
-    const found = within(machine, to);
+    const found = findMountFor(machine, to);
     if (found !== undefined) writeFile(found.mount, found.inside, textOf(node.content), found.mount.point);
     return "";
   };
@@ -154,32 +171,32 @@ export function installTools(machine: BlockMachine): Tools {
     dd: (request, fake) => {
       const { argv } = request;
       const to = option(argv, "of");
-      // Whether a disk can be read at all: these can.
+      // This is the check that a disk is readable, which simulated disks always are.
       if (to === "/dev/null") return "";
       if (to === undefined)
-        return textOf(contentOf(machine, fake, request, option(argv, "if") ?? "-") ?? new Uint8Array());
-      const file = within(machine, to);
+        return textOf(readContent(machine, fake, request, option(argv, "if") ?? "-") ?? new Uint8Array());
+      const file = findMountFor(machine, to);
       if (file !== undefined) {
-        const value = textOf(contentOf(machine, fake, request, "-") ?? new Uint8Array());
+        const value = textOf(readContent(machine, fake, request, "-") ?? new Uint8Array());
         writeFile(file.mount, file.inside, value);
         fake.put(to, bytesOf(value));
         settled(machine, file.mount.device, fake);
         return "";
       }
       const device = machine.find(to);
-      const content = contentOf(machine, fake, request, option(argv, "if") ?? "-");
+      const content = readContent(machine, fake, request, option(argv, "if") ?? "-");
       if (device === undefined || content === undefined) return failed("dd: failed to open");
       write(device, "raw", { value: textOf(content), torn: TORN });
       settled(machine, device, fake);
       return "";
     },
     cmp: (request, fake) => {
-      const [a, b] = request.argv.slice(-2).map((path) => contentOf(machine, fake, request, path));
+      const [a, b] = request.argv.slice(-2).map((path) => readContent(machine, fake, request, path));
       if (a === undefined || b === undefined) return { exitCode: 2 };
       const bytes = Number(option(request.argv, "--bytes") ?? Number.POSITIVE_INFINITY);
       return { exitCode: textOf(a).slice(0, bytes) === textOf(b).slice(0, bytes) ? 0 : 1 };
     },
-    // Writes pages to the disk; it does not tell the disk to flush (block/ioctl.c, blkdev_flushbuf).
+    // blockdev writes pages to the disk but does not tell the disk to flush (block/ioctl.c, blkdev_flushbuf).
     blockdev: onDevice(machine, (device, argv) => (argv.includes("--getsize64") ? `${device.sizeBytes}\n` : "")),
     mkdir: () => "",
     cp: ({ argv }, fake) => {
@@ -204,7 +221,7 @@ export function installTools(machine: BlockMachine): Tools {
       const mount = machine.mounts.find(({ point }) => point === last(argv));
       if (mount === undefined) return failed(`umount: ${last(argv)}: not mounted.`, 32);
       for (const disk of mount.device.disks) disk.writeBack(mount.point);
-      // ext4_sync_fs ends with a flush; FAT has nothing like it.
+      // ext4_sync_fs ends with a disk flush. FAT has no equivalent.
       if (mount.type === "ext4" && !fake.isTearing) flush(mount.device);
       for (const point of [mount.point, ...mount.aliases]) for (const path of fake.paths(`${point}/`)) fake.drop(path);
       machine.mounts = machine.mounts.filter((each) => each !== mount);
@@ -213,12 +230,15 @@ export function installTools(machine: BlockMachine): Tools {
   };
 }
 
-/** `sync -f FOLDER`: the filesystem that the folder is in. */
+/**
+ * Fakes `sync`. With `-f DIRECTORY` it syncs the filesystem that contains the directory, and otherwise it delegates to
+ * `syncDevice`.
+ */
 export const syncFilesystem =
-  (machine: BlockMachine, ofDevice: FakeProgram): FakeProgram =>
+  (machine: BlockMachine, syncDevice: FakeProgram): FakeProgram =>
   (request, fake) => {
-    if (request.argv[1] !== "-f") return ofDevice(request, fake);
-    const found = within(machine, `${last(request.argv)}/x`);
+    if (request.argv[1] !== "-f") return syncDevice(request, fake);
+    const found = findMountFor(machine, `${last(request.argv)}/x`);
     if (found === undefined) return "";
     for (const disk of found.mount.device.disks) disk.writeBack(found.mount.point);
     if (!fake.isTearing) flush(found.mount.device);

@@ -1,4 +1,4 @@
-/** An installation from a live system, which forgets everything with its power, cut at every call of the machine. */
+/** Crashes an installation at every host call. The live system that runs it loses all of its state in a power loss. */
 // budget: 900 s
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -30,9 +30,9 @@ const text = "role: single\ninstall: {disk: {serial: SYS}}\n";
 const documentSha256 = sha256Of(text);
 const medium = "/run/corium/medium/corium";
 const bootFiles = "/usr/share/corium/boot";
-/** SQLite needs a real folder: it stands for the mounted state partition while the database is copied there. */
-const folder = mkdtempSync("/dev/shm/corium-crash-");
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+/** SQLite needs a real directory. This one stands in for the mounted state partition while the database is copied. */
+const tempDirectory = mkdtempSync("/dev/shm/corium-crash-");
+afterAll(() => rmSync(tempDirectory, { recursive: true, force: true }));
 
 const old = { guid: "99999999-0000-4000-8000-000000000001", partitions: [] };
 const contents: Readonly<
@@ -55,7 +55,7 @@ interface Sabotage {
   readonly programs?: Readonly<Record<string, FakeProgram>>;
 }
 
-function subject(content: string, sabotage: Sabotage = {}, onCall?: () => void): Subject {
+function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => void): Subject {
   const { wipe, areas } = contents[content] ?? { wipe: false, areas: {} };
   const disks = ["SYS", "BYSTANDER", "BLANK"].map((serial) => new VolatileDisk(serial, 16 * GIB));
   const [system, bystander] = disks;
@@ -90,7 +90,7 @@ function subject(content: string, sabotage: Sabotage = {}, onCall?: () => void):
   let state: State = memoryState();
   const inventory = () => readInventory(host, { mode: "live" });
 
-  /** As the real one; only where the database goes is a real folder. */
+  /** Wraps the real state copier so that the database is written to a real directory. */
   function carryOver(operation: string): CarryOver {
     const real = createCarryOver({
       host,
@@ -102,17 +102,17 @@ function subject(content: string, sabotage: Sabotage = {}, onCall?: () => void):
     return {
       isComplete: (root, step) => real.isComplete(root, step),
       copy: async (root, step) => {
-        rmSync(folder, { recursive: true, force: true });
-        mkdirSync(folder, { recursive: true });
+        rmSync(tempDirectory, { recursive: true, force: true });
+        mkdirSync(tempDirectory, { recursive: true });
         machine.mounts = machine.mounts.map((mount) =>
-          mount.point === root ? { ...mount, aliases: [folder] } : mount,
+          mount.point === root ? { ...mount, aliases: [tempDirectory] } : mount,
         );
-        return real.copy(folder, step);
+        return real.copy(tempDirectory, step);
       },
     };
   }
 
-  /** The machine would boot from the disk now, which puts right what the last act left. */
+  /** Simulates the first boot from disk, which completes an interrupted last step of the installation. */
   async function firstBoot(): Promise<string | undefined> {
     const uuid = machine
       .devices()
@@ -143,9 +143,9 @@ function subject(content: string, sabotage: Sabotage = {}, onCall?: () => void):
       if (errors.some(({ code }) => code === "installed")) return firstBoot();
       if (errors.length > 0) return errors.map(formatFinding).join("\n");
       const running = state.operations.running();
-      const begun =
+      const started =
         running ?? state.operations.begin({ kind: "install", requester: { kind: "document" }, version: "0", atMs: 1 });
-      const operation = "id" in begun ? begun.id : begun.ok ? begun.value.id : "";
+      const operation = "id" in started ? started.id : started.ok ? started.value.id : "";
       const done = await execute(
         plan.steps,
         { ...installExecutors(carryOver(operation), bootFiles), ...diskExecutors },
@@ -163,9 +163,9 @@ function subject(content: string, sabotage: Sabotage = {}, onCall?: () => void):
     },
     violations: () =>
       disks.filter((disk) => disk !== system && disk.writes > 0).map(({ serial }) => `disk ${serial} was written`),
-    state: () => inOrder(JSON.stringify(machine.visible(), null, 1)),
+    state: () => normalizeIds(JSON.stringify(machine.visible(), null, 1)),
     promises: () => {
-      // A table that can be read chooses for all that follows.
+      // Once a partition table is readable, all later runs must keep it.
       const table = machine
         .devices()
         .map((device) => machine.tableOf(device))
@@ -177,8 +177,8 @@ function subject(content: string, sabotage: Sabotage = {}, onCall?: () => void):
   };
 }
 
-/** Identifiers and runs of mkfs by order of appearance. */
-function inOrder(found: string): string {
+/** Replaces UUIDs with their order of appearance and zeroes mkfs run numbers, so that runs can be compared. */
+function normalizeIds(found: string): string {
   const names = new Map<string, string>();
   return found
     .replace(/"run": \d+/g, '"run": 0')
@@ -190,17 +190,20 @@ function inOrder(found: string): string {
     .replace(/"uuid": "[0-9a-f]{8}"/g, '"uuid": "volume"');
 }
 
-/** sfdisk writes a table in five parts. */
+/** sfdisk writes a partition table in five stages. */
 const STAGES: readonly Way[] = [1, 2, 3, 4, 5].map((stage) => ({ fate: "during", cache: "dropped", stage }));
 const ways = [...WAYS, ...STAGES];
-/** What comes before the table is the storage's, where calls fail as well. */
-const waysOf: Readonly<Record<string, readonly Way[]>> = { "a blank disk, without consent to wipe": ways };
+/**
+ * Failed calls are tested only on the blank disk, because the storage tests already cover them for the wipe before the
+ * partition table.
+ */
+const modesByContent: Readonly<Record<string, readonly Way[]>> = { "a blank disk, without consent to wipe": ways };
 
 test.each(Object.keys(contents))(
-  "power lost, a process killed or a call failed anywhere: it goes on by itself and ends the same (%s)",
+  "resumes and reaches the same end state after a power loss, process crash or failed call at any point (%s)",
   async (content) => {
-    const { calls, deaths, flaws } = await survey((onCall) => subject(content, {}, onCall), {
-      ways: waysOf[content] ?? [...CUTS, ...STAGES],
+    const { calls, deaths, flaws } = await survey((onCall) => createSubject(content, {}, onCall), {
+      ways: modesByContent[content] ?? [...CUTS, ...STAGES],
     });
     expect(flaws.slice(0, 12)).toEqual([]);
     expect(calls).toBeGreaterThan(100);
@@ -209,7 +212,7 @@ test.each(Object.keys(contents))(
   600_000,
 );
 
-describe("the check can fail", () => {
+describe("negative controls: the check detects", () => {
   const blank = "a blank disk, without consent to wipe";
   const controls: Readonly<Record<string, Sabotage & { readonly finds: RegExp; readonly ways: readonly Way[] }>> = {
     "a kernel that does not look at the backup table": {
@@ -227,7 +230,7 @@ describe("the check can fail", () => {
     "%s",
     async (_, { finds, ways: tried, ...sabotage }) => {
       const options = { ways: tried, isControl: true };
-      const { flaws } = await survey((onCall) => subject(blank, sabotage, onCall), options);
+      const { flaws } = await survey((onCall) => createSubject(blank, sabotage, onCall), options);
       expect(flaws[0]?.problem).toMatch(finds);
     },
     600_000,

@@ -1,4 +1,7 @@
-/** A lone controller moves. Power goes at every call: files, record and etcd have the old address, or all have the new one. */
+/**
+ * Changes a lone controller's IP address with a power loss at every call. Files, baseline and etcd must all have either
+ * the old or the new address.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { recoverApplies } from "../../apply/recover.ts";
 import { moveWatcher } from "../../supervisor/watches/move-watch.ts";
@@ -12,20 +15,20 @@ const textAt = (address: string): string => `role: controller+worker\nnode: { na
 afterAll(removeServices);
 
 test.each(["before", "after"] as const)(
-  "dead %s each call: it has one address in all places",
+  "has one consistent address after a power loss %s each call",
   async (fate) => {
     const seen = new Set<string | undefined>();
-    for (let at = 1, isThrough = false; !isThrough; at += 1) {
+    for (let callNumber = 1, isCompleted = false; !isCompleted; callNumber += 1) {
       const k0s = fakeK0s({ slowness: 0 });
-      const one = gateService(textAt(OLD), k0s, { isInMemory: true });
-      const { fake } = one;
-      const { etcd, network } = makeMovable(fake, k0s, one.state(), OLD);
-      fake.dieAt(at, fate);
-      isThrough = await applyAndConfirm(one, { text: textAt(NEW), move: {} });
+      const service = gateService(textAt(OLD), k0s, { isInMemory: true });
+      const { fake } = service;
+      const { etcd, network } = makeMovable(fake, k0s, service.state(), OLD);
+      fake.dieAt(callNumber, fate);
+      isCompleted = await applyAndConfirm(service, { text: textAt(NEW), move: {} });
       fake.boot();
-      expect(await recoverApplies(one.reopen("the-next-boot"))).toMatchObject({ ok: true });
+      expect(await recoverApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
       network.boot();
-      const state = one.state();
+      const state = service.state();
       await moveWatcher({ host: fake, state, say: () => {} }).round();
       const recorded = state.baseline.get()?.addresses.nodeIp;
       const texts = [
@@ -34,7 +37,7 @@ test.each(["before", "after"] as const)(
         ...network.addressesOf("eno1"),
       ];
       const found = new Set(texts.join().match(/192\.0\.2\.1\d/g));
-      expect([at, ...found, state.meta.get("peer-address-due")]).toEqual([at, recorded, undefined]);
+      expect([callNumber, ...found, state.meta.get("peer-address-due")]).toEqual([callNumber, recorded, undefined]);
       seen.add(recorded);
       state.close();
     }

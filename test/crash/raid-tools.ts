@@ -1,11 +1,11 @@
-/** mdadm on a block machine. Superblocks are written member by member, each flushed by itself. */
+/** Fakes mdadm on the simulated block layer. Superblocks are written and flushed one member at a time. */
 import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import type { BlockMachine, Device, Member, Tools } from "./block-machine.ts";
 import { flush, MD_OFFSET, memberOf } from "./block-machine.ts";
 import { failed, last, settled } from "./disk-tools.ts";
 
-/** Starts what is there of it; a member that lags behind is caught up, as a resync does. */
+/** Starts the array with the members that are present. A lagging member is brought up to date, as in a resync. */
 export function assemble(machine: BlockMachine, uuid: string, candidates: readonly Device[]): boolean {
   const members = candidates
     .filter((device) => memberOf(device)?.uuid === uuid)
@@ -53,11 +53,11 @@ function create(machine: BlockMachine, argv: readonly string[], fake: FakeHost):
 
 export function raidTools(machine: BlockMachine): Tools {
   const mdadm: FakeProgram = ({ argv }, fake) => {
-    const answer = act(argv, fake);
+    const output = runMdadm(argv, fake);
     machine.publish(fake);
-    return answer;
+    return output;
   };
-  function act(argv: readonly string[], fake: FakeHost): string | Partial<ExecResult> {
+  function runMdadm(argv: readonly string[], fake: FakeHost): string | Partial<ExecResult> {
     const device = machine.find(last(argv));
     switch (argv[1]) {
       case "--create":
@@ -65,8 +65,8 @@ export function raidTools(machine: BlockMachine): Tools {
       case "--assemble": {
         const uuid = argv.find((word) => word.startsWith("--uuid="))?.slice("--uuid=".length) ?? "";
         const members = argv.slice(argv.indexOf("--run") + 1).flatMap((path) => machine.find(path) ?? []);
-        const stranger = members.find((each) => memberOf(each)?.uuid !== uuid);
-        if (stranger !== undefined) return failed(`mdadm: ${stranger.path} has wrong uuid.`, 2);
+        const foreignMember = members.find((each) => memberOf(each)?.uuid !== uuid);
+        if (foreignMember !== undefined) return failed(`mdadm: ${foreignMember.path} has wrong uuid.`, 2);
         return assemble(machine, uuid, members) ? "" : failed("mdadm: no devices found for the array");
       }
       case "--stop":
@@ -81,12 +81,12 @@ export function raidTools(machine: BlockMachine): Tools {
       case "--detail": {
         const array = machine.arrays.find(({ kernelName }) => `/dev/${kernelName}` === last(argv));
         const member = array?.members[0] === undefined ? undefined : memberOf(array.members[0]);
-        return member === undefined ? failed("mdadm: cannot open the array") : exported(member);
+        return member === undefined ? failed("mdadm: cannot open the array") : formatExport(member);
       }
       case "--examine": {
         const member = device === undefined ? undefined : memberOf(device);
         if (member === undefined) return failed(`mdadm: No md superblock detected on ${last(argv)}.`);
-        if (argv[2] === "--export") return exported(member);
+        if (argv[2] === "--export") return formatExport(member);
         return `     Raid Level : raid1\n    Data Offset : 2048 sectors\n    Device Role : Active device ${member.role}\n`;
       }
       default:
@@ -96,5 +96,5 @@ export function raidTools(machine: BlockMachine): Tools {
   return { mdadm };
 }
 
-const exported = ({ uuid, name, level, devices }: Member): string =>
+const formatExport = ({ uuid, name, level, devices }: Member): string =>
   `MD_LEVEL=${level}\nMD_DEVICES=${devices}\nMD_METADATA=1.2\nMD_UUID=${uuid}\nMD_NAME=${name}\n`;

@@ -1,4 +1,4 @@
-/** A reset, cut at every call that it makes of the machine: with data disks that are kept, and with those that are wiped. */
+/** Crashes a reset at every host call, both with data disks that are kept and with ones that are wiped. */
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
@@ -24,7 +24,7 @@ const paths = nodePaths();
 const MIB = 1024 ** 2;
 const ARRAY = "11111111:22222222:33333333:44444444";
 const FILESYSTEM = "aaaaaaaa-1111-4111-8111-111111111111";
-const KEPT = paths.keptEtc;
+const KEPT_ETC_DIR = paths.keptEtc;
 const WANTS = "local-fs.target.wants";
 const K0S_UNIT = "systemd/system/k0scontroller.service";
 const identity = (serial: string) => ({ serial, sizeBytes: 512 * MIB });
@@ -37,7 +37,7 @@ raid:
 `;
 
 const mountUnit = `[Mount]\nWhat=/dev/disk/by-uuid/${FILESYSTEM}\nWhere=/var/lib/k0s\nType=ext4\n`;
-/** The kept part of /etc of a node in service. */
+/** The persisted part of /etc on a node in service. */
 const ETC: Readonly<Record<string, string>> = {
   "machine-id": "0123456789abcdef0123456789abcdef\n",
   hostname: "node1\n",
@@ -60,12 +60,12 @@ const STATE: Readonly<Record<string, string>> = {
 function disks(): readonly VolatileDisk[] {
   const filesystem = { type: "ext4", run: -7, uuid: FILESYSTEM, label: "corium-data" };
   const member = (serial: string, role: number): VolatileDisk => {
-    const made = new VolatileDisk(serial, 512 * MIB);
-    made.put("4096:md", { uuid: ARRAY, name: "any:data", level: "raid1", role, devices: 2 });
-    made.put(`${MD_DATA}:super`, filesystem);
-    made.put(`${MD_DATA}:body`, -7);
-    made.put(`${MD_DATA}:file:-7:/precious`, "data");
-    return made;
+    const memberDisk = new VolatileDisk(serial, 512 * MIB);
+    memberDisk.put("4096:md", { uuid: ARRAY, name: "any:data", level: "raid1", role, devices: 2 });
+    memberDisk.put(`${MD_DATA}:super`, filesystem);
+    memberDisk.put(`${MD_DATA}:body`, -7);
+    memberDisk.put(`${MD_DATA}:file:-7:/precious`, "data");
+    return memberDisk;
   };
   const other = new VolatileDisk("BYSTANDER", 512 * MIB);
   other.put("0:super", { type: "ext4", run: -8, uuid: "bbbbbbbb-1111-4111-8111-111111111111", label: "other" });
@@ -81,21 +81,21 @@ interface Case {
 
 interface Sabotage {
   readonly programs?: Readonly<Record<string, FakeProgram>>;
-  /** k0s is reset with everything mounted. */
+  /** If true, `k0s reset` runs with everything still mounted. */
   readonly isUnmountSkipped?: boolean;
   readonly isClaimableTooSoon?: boolean;
 }
 
-function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subject {
+function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage = {}): Subject {
   const machine = new BlockMachine(disks());
   const records = memoryErasable();
   const violations: string[] = [];
-  /** Mounts of containers, as a run of k0s makes them; they go with the power. */
+  /** The container mounts that a running k0s creates. They disappear in a power loss. */
   let leftovers: readonly string[] = [];
   let arePodsRunning = false;
   let isRebooting = false;
   let isCordoned = false;
-  /** Names of etcd's members, kept by the others. */
+  /** The names of the etcd members, as the other controllers see them. */
   let members: readonly string[] = ["node1", "node2", "node3"];
 
   const publish = (host: FakeHost): void => {
@@ -166,7 +166,7 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
   });
 
   function startK0s(fake: FakeHost) {
-    // systemd looks for it: ConditionPathExists in the unit's drop-in.
+    // systemd checks this file through ConditionPathExists in the unit's drop-in.
     if (fake.node(paths.resetErasing) !== undefined) return err(appError("condition", "k0s is held back"));
     arePodsRunning = true;
     leftovers = ["/run/k0s/containerd/a/rootfs", "/var/lib/k0s/kubelet/pods/p/volumes/v"];
@@ -190,10 +190,10 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
     fake: FakeHost,
   ): string | { readonly exitCode: number; readonly stderr: string } {
     const isUp = fake.unitTable.get("k0scontroller.service")?.activeState === "active";
-    const says = (stderr: string) => ({ exitCode: 1, stderr: `Error: ${stderr}\n` });
+    const k0sError = (stderr: string) => ({ exitCode: 1, stderr: `Error: ${stderr}\n` });
     switch (argv.slice(0, 2).join(" ")) {
       case "etcd member-list":
-        if (!isUp || !members.includes("node1")) return says("etcdserver: server stopped");
+        if (!isUp || !members.includes("node1")) return k0sError("etcdserver: server stopped");
         return JSON.stringify({
           members: Object.fromEntries(members.map((name) => [name, `https://192.0.2.1${name.slice(-1)}:2380`])),
         });
@@ -205,14 +205,14 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
         isCordoned = argv.join(" ").includes('"unschedulable":true');
         return "";
       case "etcd leave":
-        if (!isUp) return says("not running");
+        if (!isUp) return k0sError("not running");
         members = members.filter((name) => name !== "node1");
         return "";
       case "reset":
-        if (isUp) return says("another k0s process is still running, please stop k0s before reset");
+        if (isUp) return k0sError("another k0s process is still running, please stop k0s before reset");
         for (const { point } of machine.mounts) violations.push(`k0s reset deleted through ${point}`);
         for (const path of [...fake.paths("/var/lib/k0s/"), ...fake.paths("/run/k0s/")]) fake.drop(path);
-        if (of.isK0sResetFailing === true) return says("failed to delete /run/k0s: device or resource busy");
+        if (testCase.isK0sResetFailing === true) return k0sError("failed to delete /run/k0s: device or resource busy");
         fake.drop(`/etc/${K0S_UNIT}`);
         return "";
       default:
@@ -244,14 +244,14 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
     ] as const) {
       if (host.node(link) === undefined) continue;
       const unit = host.unitTable.get(name);
-      const fate = unit?.onStart?.(host);
-      if (unit !== undefined) Object.assign(unit, { activeState: fate?.ok === true ? "active" : "inactive" });
+      const startResult = unit?.onStart?.(host);
+      if (unit !== undefined) Object.assign(unit, { activeState: startResult?.ok === true ? "active" : "inactive" });
     }
-    look();
+    checkClaimableState();
   }
 
-  /** At each start of the API: whoever may claim the node must find nothing of what it was. */
-  function look(): void {
+  /** Runs at each API start and checks that a claimable node has nothing left of its former identity. */
+  function checkClaimableState(): void {
     const { state } = records;
     const isHeldBack =
       sabotage.isClaimableTooSoon !== true &&
@@ -262,7 +262,7 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
     if (state.meta.get("held") === undefined) violations.push("it could be claimed and was not held");
   }
   const remains = (): readonly string[] => [
-    ...host.paths(KEPT).filter((path) => path !== `${KEPT}/machine-id`),
+    ...host.paths(KEPT_ETC_DIR).filter((path) => path !== `${KEPT_ETC_DIR}/machine-id`),
     ...[paths.marker, `${paths.stateDir}/api/server.pem`, `${paths.stateDir}/luks/vault.key`].filter(
       (path) => host.node(path) !== undefined,
     ),
@@ -270,25 +270,25 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
     ...host.paths("/opt/cni/bin/"),
   ];
 
-  for (const [name, text] of Object.entries(ETC)) host.put(`${KEPT}/${name}`, text);
+  for (const [name, text] of Object.entries(ETC)) host.put(`${KEPT_ETC_DIR}/${name}`, text);
   for (const [name, text] of Object.entries(STATE)) host.put(`${paths.stateDir}/${name}`, text);
   host.put("/var/lib/k0s/manifests/left", "");
   const intent: ResetIntent = {
     version: 1,
-    isWipingDisks: of.isWipingDisks,
-    mayDestroyCluster: of.role === "single",
+    isWipingDisks: testCase.isWipingDisks,
+    mayDestroyCluster: testCase.role === "single",
     requestedAtMs: 1,
     requestedBy: "operator alice",
     restarts: 0,
   };
-  const ask = (): void => {
+  const requestReset = (): void => {
     host.put(paths.resetIntent, renderIntent(intent));
     host.sync();
   };
-  ask();
+  requestReset();
   const { state } = records;
   state.claim.record({ operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enroll" });
-  const text = document.replace("ROLE", of.role);
+  const text = document.replace("ROLE", testCase.role);
   const stored = state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "enroll" });
   state.baseline.set({
     document: stored,
@@ -310,17 +310,17 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
     filesystemUuid: FILESYSTEM,
     disks: ["A", "B"].map(identity),
   });
-  const untouched = machine.disks.filter(({ serial }) => serial === "BYSTANDER" || !of.isWipingDisks);
+  const untouched = machine.disks.filter(({ serial }) => serial === "BYSTANDER" || !testCase.isWipingDisks);
   powerOn();
 
-  async function once(): Promise<number> {
+  async function runResetOnce(): Promise<number> {
     isRebooting = false;
     return carryOutReset({
       host,
       paths,
       version: "1",
       readInventory: () => readInventory(host, { mode: "disk" }),
-      // A death closes nothing here: the database is in memory, and each of its transactions is whole.
+      // A crash does not close the database here, because it is in memory and its transactions are atomic.
       openErasable: () => ({ ...records, close: () => undefined }),
       say: () => undefined,
     });
@@ -329,11 +329,11 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
   return {
     host,
     async run() {
-      // What failed before anything was erased left the node as it was: it is asked for again.
+      // A reset that failed before erasing anything left the node unchanged, so request it again.
       const isLeftAsItWas = host.node(paths.resetIntent) === undefined && state.meta.get("held") === undefined;
-      if (isLeftAsItWas) ask();
+      if (isLeftAsItWas) requestReset();
       for (let boots = 0; boots < 4; boots += 1) {
-        const code = await once();
+        const code = await runResetOnce();
         const isOver = !(await isResetting(host, paths));
         if (code !== 0) return `exit status ${code}: ${state.events.last().at(-1)?.message ?? "nothing was said"}`;
         if (isRebooting) powerOn();
@@ -352,7 +352,7 @@ function subject(of: Case, onCall?: () => void, sabotage: Sabotage = {}): Subjec
       ...(state.meta.get("held") === undefined ? ["it is not held"] : []),
       ...(state.claim.get() === undefined ? [] : ["it is claimed"]),
       ...remains().map((path) => `${path} is left`),
-      ...(of.role === "single" || !members.includes("node1") ? [] : ["etcd counts it still"]),
+      ...(testCase.role === "single" || !members.includes("node1") ? [] : ["etcd counts it still"]),
     ],
     state: () =>
       JSON.stringify(
@@ -395,11 +395,11 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-describe("cut at every call, it ends reset, held and unclaimed, and kept disks are not written", () => {
+describe("after a crash at any call, the node ends up reset, on hold and unclaimed, and kept disks are not written", () => {
   test.each(Object.entries(cases))(
     "%s",
-    async (_, of) => {
-      const { calls, deaths, flaws } = await survey((onCall) => subject(of, onCall), { ways: WAYS });
+    async (_, testCase) => {
+      const { calls, deaths, flaws } = await survey((onCall) => createSubject(testCase, onCall), { ways: WAYS });
       expect(flaws.slice(0, 5)).toEqual([]);
       expect(calls).toBeGreaterThan(60);
       expect(deaths).toBeGreaterThan(60);
@@ -408,23 +408,23 @@ describe("cut at every call, it ends reset, held and unclaimed, and kept disks a
   );
 });
 
-test("what is kept is the array with its data, and the record that it is this node's", async () => {
-  const kept = subject({ role: "single", isWipingDisks: false });
+test("keeps the array, its data and its ownership record unless disks are wiped", async () => {
+  const kept = createSubject({ role: "single", isWipingDisks: false });
   expect(await kept.run()).toBeUndefined();
   expect(kept.state()).toContain("/precious");
   expect(JSON.parse(kept.state())).toMatchObject({ owned: [{ name: "data", uuid: ARRAY }] });
-  const wiped = subject({ role: "single", isWipingDisks: true });
+  const wiped = createSubject({ role: "single", isWipingDisks: true });
   expect(await wiped.run()).toBeUndefined();
   expect(JSON.parse(wiped.state())).toMatchObject({ owned: [] });
   expect(wiped.state()).not.toContain("corium-data");
 });
 
-test("an intent that nobody can read erases nothing", () => {
+test("refuses an unreadable reset intent", () => {
   for (const text of ["", "{}", '{"version":2}', "null"])
     expect(parseIntent(text, "/x")).toMatchObject({ ok: false, error: { code: "reset-intent" } });
 });
 
-describe("the check can fail", () => {
+describe("negative controls: the check detects", () => {
   const controls: Readonly<Record<string, { readonly sabotage: Sabotage; readonly finds: RegExp }>> = {
     "mounts that are not seen": { sabotage: { isUnmountSkipped: true }, finds: /deleted through/ },
     "a node that could be claimed in the middle": { sabotage: { isClaimableTooSoon: true }, finds: /could be claimed/ },
@@ -432,10 +432,13 @@ describe("the check can fail", () => {
   test.each(Object.entries(controls))(
     "%s",
     async (_, { sabotage, finds }) => {
-      const of: Case = { role: "single", isWipingDisks: false };
-      const flaws = await survey((onCall) => subject(of, onCall, sabotage), { ways: CUTS, isControl: true }).then(
+      const testCase: Case = { role: "single", isWipingDisks: false };
+      const flaws = await survey((onCall) => createSubject(testCase, onCall, sabotage), {
+        ways: CUTS,
+        isControl: true,
+      }).then(
         (found) => found.flaws.map(({ problem }) => problem),
-        // Found without any cut.
+        // The problem was detected even without a crash.
         (thrown: unknown) => [String(thrown)],
       );
       expect(flaws.join("\n")).toMatch(finds);

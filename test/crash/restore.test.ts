@@ -1,6 +1,7 @@
 /**
- * A restore over a node's data, dying at every call that it makes. Whenever k0s starts it has the old data or the backup's,
- * whole; the next start of the daemon leaves the one that the operation names; and asked again it ends as without.
+ * Crashes a restore over a node's existing data at every host call. Whenever k0s starts it must have either all of the
+ * old data or all of the backup's. The next daemon start must leave the data that the operation reports, and a retry
+ * must end like an undisturbed run.
  */
 import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
@@ -29,11 +30,12 @@ const planned = {
   restored: { datastore: "sqlite", controllers: ["n0"], former: [] },
 } as const;
 
-function subject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold"): Subject {
+function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold"): Subject {
   const violations: string[] = [];
   const data = (): string =>
     [...host.paths("/var/lib/k0s/db/"), ...host.paths("/var/lib/k0s/pki/")].map((path) => host.text(path)).join();
-  // As the condition in its unit has it. At a boot it does not wait for the daemon here, which may never come.
+  // Simulates the condition in the k0s unit. At boot k0s does not wait for the daemon here, because the daemon may
+  // never start.
   const onStart = () => {
     if (flaw !== "no-hold" && host.node(restoreHoldPath(paths)) !== undefined)
       return fail("condition", "it is held back");
@@ -48,10 +50,10 @@ function subject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold")
   });
   canRestore(host);
   if (flaw === "no-sync") host.programs.set("sync", () => "");
-  const own = memoryState();
-  recordBaseline(own, "role: single\n");
-  const abandoned = () => [own.operations.running() ?? []].flat();
-  const state: State = { ...own, operations: { ...own.operations, abandoned } };
+  const baseState = memoryState();
+  recordBaseline(baseState, "role: single\n");
+  const abandoned = () => [baseState.operations.running() ?? []].flat();
+  const state: State = { ...baseState, operations: { ...baseState.operations, abandoned } };
   const node = { host, state, paths, version: "1" };
   const last = () => state.operations.list()[0];
   return {
@@ -65,18 +67,18 @@ function subject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold")
         if (host.unitTable.get(UNIT)?.activeState !== "active") violations.push("k0s was left stopped");
         if (isDone) return undefined;
       }
-      const begun = beginRestore(node, { ...planned, backup: { k0s: stageArchive(host) } }, { kind: "local" });
-      if (begun.kind === "busy") return begun.message;
-      await begun.ended;
+      const started = beginRestore(node, { ...planned, backup: { k0s: stageArchive(host) } }, { kind: "local" });
+      if (started.kind === "busy") return started.message;
+      await started.ended;
       return last()?.failureReason;
     },
     powerCut: () => host.boot(),
     violations: () => violations,
-    // Where deleting the old data fails that is told, and left to the next restore.
+    // If deleting the old data fails, that is reported and the data is left for the next restore.
     state: () =>
       host
         .paths("/var/lib/")
-        .filter((path) => !isTold() || !path.includes("spent"))
+        .filter((path) => !hasCleanupFailed() || !path.includes("spent"))
         .map((path) => `${path} ${host.text(path)}`)
         .join("\n"),
     promises: () => [],
@@ -87,22 +89,22 @@ function subject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold")
         last()?.steps,
       ]),
   };
-  function isTold(): boolean {
+  function hasCleanupFailed(): boolean {
     return last()?.steps.at(-1)?.state === "failed";
   }
 }
 
-test("a restore over the old data ends as before or as after, wherever it dies", async () => {
-  const { deaths, flaws } = await survey((onCall) => subject(onCall));
+test("a restore over existing data ends with either the old or the restored data after a crash at any point", async () => {
+  const { deaths, flaws } = await survey((onCall) => createSubject(onCall));
   expect(flaws).toEqual([]);
   expect(deaths).toBeGreaterThan(100);
 }, 120_000);
 
-test("control: without the hold k0s starts with half of its data", async () => {
-  const { flaws } = await survey((onCall) => subject(onCall, "no-hold"), { isControl: true });
+test("negative control: without the hold, k0s starts with partial data", async () => {
+  const { flaws } = await survey((onCall) => createSubject(onCall, "no-hold"), { isControl: true });
   expect(flaws[0]?.problem).toStartWith("k0s started with");
 }, 120_000);
 
-test("control: without the sync the restored data is gone after a power cut", async () => {
-  expect(survey((onCall) => subject(onCall, "no-sync"))).rejects.toThrow("undisturbed: k0s started with");
+test("negative control: without the sync, a power loss destroys the restored data", async () => {
+  expect(survey((onCall) => createSubject(onCall, "no-sync"))).rejects.toThrow("undisturbed: k0s started with");
 });

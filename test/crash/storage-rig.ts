@@ -1,4 +1,4 @@
-/** Data disks of a machine in memory, and what systemd does with them. */
+/** Provides simulated data disks and the part of systemd that assembles and mounts them. */
 import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "../support/fake-host.ts";
@@ -8,12 +8,12 @@ import { VolatileDisk } from "./volatile-disk.ts";
 
 const MIB = 1024 ** 2;
 
-/** A, B and D hold data, C is blank; BYSTANDER holds data and BLANK none. */
+/** Disks A, B, D and BYSTANDER hold data. Disks C and BLANK are empty. */
 export function disksOf(): readonly VolatileDisk[] {
   const disk = (serial: string, areas: Readonly<Record<string, unknown>> = {}): VolatileDisk => {
-    const made = new VolatileDisk(serial, 512 * MIB);
-    for (const [name, value] of Object.entries(areas)) made.put(name, value);
-    return made;
+    const created = new VolatileDisk(serial, 512 * MIB);
+    for (const [name, value] of Object.entries(areas)) created.put(name, value);
+    return created;
   };
   const table = (name: string) => ({
     guid: "99999999-0000-4000-8000-000000000001",
@@ -53,7 +53,10 @@ export function disksOf(): readonly VolatileDisk[] {
   ];
 }
 
-/** UUIDs and runs of mkfs by order of appearance: chosen anew in each try, yet the same everywhere. */
+/**
+ * Replaces UUIDs with their order of appearance and zeroes mkfs run numbers. Each attempt chooses new ones, but they
+ * must be used consistently.
+ */
 export function inOrder(text: string): string {
   const names = new Map<string, string>();
   const uuid = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8}(?::[0-9a-f]{8}){3}/g;
@@ -67,7 +70,7 @@ export function inOrder(text: string): string {
     });
 }
 
-/** systemd starts a mount; whoever waits for it puts data there at once. */
+/** Simulates systemd starting a mount unit, and a workload immediately writing data to it. */
 export function mountUnit(machine: BlockMachine, unit: string, fake: FakeHost) {
   const text = fake.text(`/etc/systemd/system/${unit}`) ?? "";
   const setting = (name: string): string => new RegExp(`^${name}=(.*)$`, "m").exec(text)?.[1] ?? "";
@@ -83,9 +86,11 @@ export function mountUnit(machine: BlockMachine, unit: string, fake: FakeHost) {
   return ok(undefined);
 }
 
-const wantsOf = (unit: string): string => `/etc/systemd/system/local-fs.target.wants/${unit}`;
+const wantsLinkPath = (unit: string): string => `/etc/systemd/system/local-fs.target.wants/${unit}`;
 
-/** corium-arrays.service starts the arrays on record, then systemd what is wanted. */
+/**
+ * Simulates a boot: corium-arrays.service starts the recorded arrays, and then systemd starts the enabled mount units.
+ */
 export function powerOn(host: FakeHost, machine: BlockMachine): void {
   const { unitTable } = host;
   for (const unit of unitTable.values()) unit.isEnabled = false;
@@ -101,12 +106,12 @@ export function powerOn(host: FakeHost, machine: BlockMachine): void {
   }
   machine.publish(host);
   for (const [name, unit] of unitTable) {
-    unit.isEnabled = host.node(wantsOf(name)) !== undefined;
+    unit.isEnabled = host.node(wantsLinkPath(name)) !== undefined;
     if (!unit.isEnabled || host.node(`/etc/systemd/system/${name}`) === undefined) continue;
-    const fate = unit.onStart?.(host) ?? ok(undefined);
+    const startResult = unit.onStart?.(host) ?? ok(undefined);
     Object.assign(
       unit,
-      fate.ok ? { activeState: "active", subState: "running", mainPid: 1 } : { activeState: "failed" },
+      startResult.ok ? { activeState: "active", subState: "running", mainPid: 1 } : { activeState: "failed" },
     );
   }
 }

@@ -1,4 +1,4 @@
-/** The storage of a first boot (disks, array, filesystems, mounts), cut at every call that it makes of the machine. */
+/** Crashes the storage setup of a first boot (disks, array, filesystems, mounts) at every host call. */
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
 import { readInventory } from "../../disks/read-inventory.ts";
@@ -37,7 +37,7 @@ interface Sabotage {
   readonly journal?: Partial<Journal>;
 }
 
-function subject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
+function createSubject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
   const machine = new BlockMachine(disksOf());
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
@@ -79,7 +79,7 @@ function subject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
         },
       );
       if (!done.ok) return formatError(done.error);
-      // As bootstrap does: ours from the moment that all of it is there.
+      // Record the storage as owned once all of it exists, as bootstrap does.
       owned = plan.owned;
       return undefined;
     },
@@ -115,21 +115,21 @@ function subject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
   };
 }
 
-const lazy = (machine: BlockMachine): void => void (machine.isLazy = true);
+const disableToolFlushes = (machine: BlockMachine): void => void (machine.isLazy = true);
 
-test("power lost, a process killed or a call failed anywhere: the next run ends in the same node, no other disk was written", async () => {
-  const { calls, deaths, flaws } = await survey((onCall) => subject({}, onCall));
+test("reaches the same end state and writes no other disk after a power loss, process crash or failed call at any point", async () => {
+  const { calls, deaths, flaws } = await survey((onCall) => createSubject({}, onCall));
   expect(flaws.slice(0, 5)).toEqual([]);
   expect(calls).toBeGreaterThan(200);
   expect(deaths).toBeGreaterThan(200);
 }, 600_000);
 
-test("the same with tools that leave flushing to us", async () => {
-  const { flaws } = await survey((onCall) => subject({ machine: lazy }, onCall), { ways: CUTS });
+test("reaches the same end state with tools that do not flush their own writes", async () => {
+  const { flaws } = await survey((onCall) => createSubject({ machine: disableToolFlushes }, onCall), { ways: CUTS });
   expect(flaws.slice(0, 5)).toEqual([]);
 }, 600_000);
 
-describe("the check can fail", () => {
+describe("negative controls: the check detects", () => {
   const controls: Readonly<Record<string, Sabotage & { readonly finds: RegExp }>> = {
     "a journal that forgets its intents": {
       journal: { open: () => undefined },
@@ -139,8 +139,8 @@ describe("the check can fail", () => {
       machine: ({ disks }) => disks.forEach((disk) => (disk.isLying = true)),
       finds: /it is not as without/,
     },
-    "lazy tools and a sync that does nothing": {
-      machine: lazy,
+    "tools that do not flush, with a sync that does nothing": {
+      machine: disableToolFlushes,
       programs: { sync: () => "" },
       finds: /it is not as without/,
     },
@@ -148,7 +148,7 @@ describe("the check can fail", () => {
   test.each(Object.entries(controls))(
     "%s",
     async (_, { finds, ...sabotage }) => {
-      const { flaws } = await survey((onCall) => subject(sabotage, onCall), { ways: CUTS, isControl: true });
+      const { flaws } = await survey((onCall) => createSubject(sabotage, onCall), { ways: CUTS, isControl: true });
       expect(flaws[0]?.problem).toMatch(finds);
     },
     600_000,

@@ -1,7 +1,7 @@
 // budget: 300 s
 /**
- * An upgrade dies at every call that it makes of the machine: power goes, the process alone ends, or the call fails. The node
- * is then on the new release and has marked it good, or on the old one as it was; and it takes the upgrade afterwards.
+ * Crashes an upgrade at every host call, by a power loss, a process crash or a failed call. The node must end either on
+ * the new release with its slot marked good, or unchanged on the old one, and a later upgrade must succeed.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { Release } from "../../lib/bundle/model.ts";
@@ -11,28 +11,30 @@ import { DATASTORE, NEXT_MINOR, OLD, TwoSlots, type TwoSlotsOptions } from "../s
 
 setDefaultTimeout(250_000);
 
-interface Story extends TwoSlotsOptions {
+interface Scenario extends TwoSlotsOptions {
   readonly release: Release;
-  /** The new release fails gate B, and deaths begin with the boot after it. */
+  /** If set, the new release fails gate B and crashes are injected only from the rollback boot onwards. */
   readonly goesBack?: true;
-  /** Deaths begin only then: another story has those before. */
+  /**
+   * If set, crashes are injected only from the trial boot onwards, because another scenario covers the earlier calls.
+   */
   readonly from?: "trial";
 }
 
-interface Death {
+interface Crash {
   readonly call: number;
   readonly fate: Fate;
   readonly dies: TwoSlots["dies"];
 }
 
-const CHANGES =
+const MUTATING_CALLS =
   /^(files\.(write|remove|rename|symlink)|systemd\.(?!status|journal)|exec (dd|rauc inst|cp|sync|systemctl|pwrite))/;
 const CLAIM = { operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enroll" } as const;
 const requester = { kind: "local" } as const;
 
-/** `onCall` is given the number of each call that may die. */
-async function tell(story: Story, onCall: (node: TwoSlots, call: number) => void): Promise<TwoSlots> {
-  const node = new TwoSlots({ leastSleepMs: 60_000, ...story });
+/** Runs the upgrade scenario. `onCall` receives the number of each call at which a crash may be injected. */
+async function runScenario(scenario: Scenario, onCall: (node: TwoSlots, call: number) => void): Promise<TwoSlots> {
+  const node = new TwoSlots({ leastSleepMs: 60_000, ...scenario });
   node.state.claim.record(CLAIM);
   let calls = 0;
   let isAudited = false;
@@ -40,13 +42,13 @@ async function tell(story: Story, onCall: (node: TwoSlots, call: number) => void
     if (release !== OLD && !isAudited)
       node.state.audit.add({ atMs: 1, requester, route: "on trial", status: 200, outcome: "done" });
     isAudited ||= release !== OLD;
-    return { apiRestarts: story.goesBack === true && release !== OLD && node.isK0sUp() ? 5 : 0 };
+    return { apiRestarts: scenario.goesBack === true && release !== OLD && node.isK0sUp() ? 5 : 0 };
   };
   const count = (): void => {
-    if (node.boots >= (story.goesBack === true ? 3 : story.from === "trial" ? 2 : 1)) onCall(node, (calls += 1));
+    if (node.boots >= (scenario.goesBack === true ? 3 : scenario.from === "trial" ? 2 : 1)) onCall(node, (calls += 1));
   };
   node.onCall = count;
-  const refusal = await node.stage(story.release, { kubernetes: true });
+  const refusal = await node.stage(scenario.release, { kubernetes: true });
   if (refusal === undefined) await node.start();
   node.onCall = undefined;
   node.ails = () => ({});
@@ -54,10 +56,13 @@ async function tell(story: Story, onCall: (node: TwoSlots, call: number) => void
   return node;
 }
 
-/** Most calls only look: deaths that leave the same are tried once, and so is a failure of the same look. */
-async function deathsOf(story: Story): Promise<readonly Death[]> {
+/**
+ * Lists the crashes to test. Most calls only read, so crashes that leave the same state are tested once, and so is a
+ * failure of the same read.
+ */
+async function listCrashes(scenario: Scenario): Promise<readonly Crash[]> {
   const seen: { readonly at: number; readonly written: unknown; readonly isOld: boolean }[] = [];
-  const { host } = await tell(story, (node) => {
+  const { host } = await runScenario(scenario, (node) => {
     seen.push({
       at: node.host.calls.length,
       isOld: node.running === OLD,
@@ -65,36 +70,36 @@ async function deathsOf(story: Story): Promise<readonly Death[]> {
     });
   });
   const failed = new Set<string>();
-  return seen.flatMap(({ at, written, isOld }, index): Death[] => {
+  return seen.flatMap(({ at, written, isOld }, index): Crash[] => {
     const [name = "", call] = [host.calls[at], index + 1];
     const fates: Fate[] = [
       ...(written === seen[index - 1]?.written ? [] : ["before" as const]),
       ...(/^exec (dd|rauc inst)/.test(name) ? ["during" as const] : []),
-      ...(CHANGES.test(name) ? ["after" as const] : []),
+      ...(MUTATING_CALLS.test(name) ? ["after" as const] : []),
     ];
-    // The end of the trial's process restarts the machine too.
-    const ways = isOld ? (["power", "process"] as const) : (["power"] as const);
-    const deaths = fates.flatMap((fate) => ways.map((dies) => ({ call, fate, dies })));
+    // A crash of the trial process reboots the machine, so it is the same as a power loss.
+    const crashKinds = isOld ? (["power", "process"] as const) : (["power"] as const);
+    const crashes = fates.flatMap((fate) => crashKinds.map((dies) => ({ call, fate, dies })));
     const isNew = failed.size < failed.add(`${name} ${String(written)}`).size;
-    return isNew ? [...deaths, { call, fate: "fails", dies: "process" }] : deaths;
+    return isNew ? [...crashes, { call, fate: "fails", dies: "process" }] : crashes;
   });
 }
 
-const shapeOf = (node: TwoSlots) => {
+const captureState = (node: TwoSlots) => {
   const { rendered, renderVersion, k0sVersion, inputHash } = node.state.baseline.get() ?? {};
   const baseline =
     node.running === OLD ? node.state.baseline.get() : { rendered, renderVersion, k0sVersion, inputHash };
   return { files: node.files(), baseline: JSON.stringify(baseline), datastore: node.host.text(DATASTORE) };
 };
 
-type Shapes = ReadonlyMap<string, ReturnType<typeof shapeOf>>;
+type Shapes = ReadonlyMap<string, ReturnType<typeof captureState>>;
 
-function problemsOf(node: TwoSlots, shapes: Shapes): readonly string[] {
+function findProblems(node: TwoSlots, shapes: Shapes): readonly string[] {
   const { state, running, disks } = node;
   const [env, last] = [node.env(), state.operations.list().find(({ kind }) => kind === "upgrade")];
   const gateA = last?.steps.find(({ id }) => id === "upgrade:gate-a");
-  const wanted = {
-    "it is not as its release makes it": Bun.deepEquals(shapeOf(node), shapes.get(running.digest)),
+  const invariants = {
+    "it is not as its release makes it": Bun.deepEquals(captureState(node), shapes.get(running.digest)),
     "the slot that runs is not the one that boots": env.good === disks.booted && env.try === undefined,
     "the boot menu offers a release that was never good": running !== OLD || env.state.B !== "good",
     "k0s does not run": node.isK0sUp(),
@@ -109,39 +114,41 @@ function problemsOf(node: TwoSlots, shapes: Shapes): readonly string[] {
       running !== OLD || !node.host.paths("/var/lib/k0s/db.").some((path) => !path.includes("failed-trial")),
     "the claim is gone": state.claim.get()?.fingerprint === CLAIM.fingerprint,
   };
-  return [...node.violations, ...Object.entries(wanted).flatMap(([problem, isFine]) => (isFine ? [] : [problem]))];
+  return [...node.violations, ...Object.entries(invariants).flatMap(([problem, isFine]) => (isFine ? [] : [problem]))];
 }
 
-/** Ending an operation twice, and booting a slot that is not whole, throw. */
-async function survey(story: Story): Promise<{ readonly flaws: readonly string[]; readonly ends: readonly string[] }> {
-  const { flaw, ...sound } = story;
-  const [before, after] = [new TwoSlots(sound), new TwoSlots(sound)];
-  await after.upgrade(story.release);
-  const shapes: Shapes = new Map([before, after].map((node) => [node.running.digest, shapeOf(node)]));
-  expect(shapeOf(after).files).not.toBe(shapeOf(before).files);
+/** Tests every crash of a scenario. Ending an operation twice or booting an incomplete slot throws. */
+async function runAtEveryCrash(
+  scenario: Scenario,
+): Promise<{ readonly flaws: readonly string[]; readonly ends: readonly string[] }> {
+  const { flaw, ...intactScenario } = scenario;
+  const [before, after] = [new TwoSlots(intactScenario), new TwoSlots(intactScenario)];
+  await after.upgrade(scenario.release);
+  const shapes: Shapes = new Map([before, after].map((node) => [node.running.digest, captureState(node)]));
+  expect(captureState(after).files).not.toBe(captureState(before).files);
   const [flaws, ends] = [[] as string[], new Set<string>()];
   const retried = new Set<string>();
-  for (const { call, fate, dies } of await deathsOf(sound)) {
+  for (const { call, fate, dies } of await listCrashes(intactScenario)) {
     let name = "";
-    const node = await tell(story, (dying, at) => {
+    const node = await runScenario(scenario, (dying, at) => {
       if (at !== call) return;
       const { host } = Object.assign(dying, { dies });
       queueMicrotask(() => (name = host.calls.at(-1) ?? ""));
       if (fate === "fails") host.failAt(1);
       else host.dieAt(1, fate);
     });
-    const problems = [...problemsOf(node, shapes)];
+    const problems = [...findProblems(node, shapes)];
     ends.add(`${node.last()?.kind} ${node.last()?.phase}`);
-    // Once from each state that an upgrade can begin in.
-    const left = JSON.stringify([
+    // Retry the upgrade once from each distinct state that a crash leaves.
+    const stateKey = JSON.stringify([
       node.env(),
       node.disks.slots,
       node.host.paths("/var/").length,
       node.state.meta.get("releases")?.replaceAll(/"(reason|atMs)":("[^"]*"|\d+)/g, ""),
     ]);
-    if (problems.length === 0 && node.running === OLD && retried.size < retried.add(left).size) {
-      await node.upgrade(story.release, { kubernetes: true, retryFailed: true });
-      problems.push(...problemsOf(node, shapes), ...(node.running === OLD ? ["the next upgrade fails"] : []));
+    if (problems.length === 0 && node.running === OLD && retried.size < retried.add(stateKey).size) {
+      await node.upgrade(scenario.release, { kubernetes: true, retryFailed: true });
+      problems.push(...findProblems(node, shapes), ...(node.running === OLD ? ["the next upgrade fails"] : []));
     }
     if (problems.length > 0) flaws.push(`${dies} ${fate} at ${call}, ${name}: ${problems.join("; ")}`);
     if (flaws.length > 0 && flaw !== undefined) break;
@@ -149,25 +156,28 @@ async function survey(story: Story): Promise<{ readonly flaws: readonly string[]
   return { flaws, ends: [...ends].toSorted() };
 }
 
-test("from the offer to marked good, with SQLite and the next minor version of k0s", async () => {
-  const { flaws, ends } = await survey({ release: NEXT_MINOR });
+test("an upgrade to the next k0s minor version with SQLite survives a crash at any call, from upload to marked good", async () => {
+  const { flaws, ends } = await runAtEveryCrash({ release: NEXT_MINOR });
   expect(flaws).toEqual([]);
   expect(ends).toEqual(
     expect.arrayContaining(["stage failed", "upgrade failed", "upgrade rolled-back", "upgrade succeeded"]),
   );
 });
 
-test("with etcd, which is marked good before the newer k0s starts", async () => {
-  expect((await survey({ kind: "etcd", release: NEXT_MINOR, from: "trial" })).flaws).toEqual([]);
+test("an upgrade with etcd, whose slot is marked good before the newer k0s starts, survives a crash at any call", async () => {
+  expect((await runAtEveryCrash({ kind: "etcd", release: NEXT_MINOR, from: "trial" })).flaws).toEqual([]);
 });
 
-test("on the way back", async () => {
-  expect(await survey({ release: NEXT_MINOR, goesBack: true })).toEqual({ flaws: [], ends: ["upgrade rolled-back"] });
+test("a rollback survives a crash at any call", async () => {
+  expect(await runAtEveryCrash({ release: NEXT_MINOR, goesBack: true })).toEqual({
+    flaws: [],
+    ends: ["upgrade rolled-back"],
+  });
 });
 
 test.each([
   ["k0s ignores its hold", "k0s 1.36 meets a datastore of 37"],
   ["GRUB keeps the trial", "it restarts without end"],
-] as const)("the control: where %s, that is found", async (flaw, problem) => {
-  expect((await survey({ release: NEXT_MINOR, goesBack: true, flaw })).flaws.join()).toContain(problem);
+] as const)("negative control: the check detects it if %s", async (flaw, problem) => {
+  expect((await runAtEveryCrash({ release: NEXT_MINOR, goesBack: true, flaw })).flaws.join()).toContain(problem);
 });

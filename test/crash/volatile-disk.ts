@@ -1,32 +1,38 @@
 /**
- * A disk with a volatile cache, as far as a crash can tell: what was written is durable only once it had reached the disk
- * and the disk was flushed after that. Content is kept by named areas, not bytes: `0:table`, `1048576:super`.
+ * Simulates a disk with a volatile write cache. A write is durable only once it has reached the disk and the disk was
+ * flushed afterwards. Content is stored as named areas, such as `0:table` or `1048576:super`, rather than as bytes.
  */
 
-/** What is left of a write that power cut short; of an area that can't be cut, nothing or all. */
+/** What a power loss does to an unflushed write. An area that cannot be torn is either lost or kept. */
 export type Remains = "lost" | "kept" | "torn";
 
 export interface Area {
   readonly value: unknown;
-  /** What a reader finds when only a part of it was written; absent: one sector, there or not. */
+  /**
+   * The value that a reader finds after a partial write. If absent, the area is a single sector and is written
+   * atomically.
+   */
   readonly torn?: unknown;
 }
 
-interface Write extends Area {
+interface CachedWrite extends Area {
   readonly name: string;
-  /** In the disk's own cache; before that in the page cache of the machine, where no flush of the disk finds it. */
+  /**
+   * True once the write is in the disk's own cache. Before that it is in the page cache, which a disk flush does not
+   * reach.
+   */
   isOnDisk: boolean;
-  /** Whose pages they are: a file, a mounted filesystem. */
+  /** The file or mounted filesystem that these cached pages belong to. */
   readonly owner?: string;
 }
 
 export class VolatileDisk {
   readonly serial: string;
   readonly sizeBytes: number;
-  /** Says yes to a flush and does nothing, as some disks do: the control that must be found out. */
+  /** If true, the disk acknowledges flushes but ignores them, as some real disks do. Negative controls use this. */
   isLying = false;
   #durable = new Map<string, unknown>();
-  #cached: Write[] = [];
+  #cached: CachedWrite[] = [];
   #writes = 0;
 
   constructor(serial: string, sizeBytes: number) {
@@ -34,7 +40,7 @@ export class VolatileDisk {
     this.sizeBytes = sizeBytes;
   }
 
-  /** Requests that it ever got. */
+  /** The total number of write requests that the disk has received. */
   get writes(): number {
     return this.#writes;
   }
@@ -44,37 +50,40 @@ export class VolatileDisk {
     return (cached === undefined ? this.#durable.get(name) : cached.value) ?? undefined;
   }
 
-  /** Names of all areas that hold something. */
+  /** Returns the names of all non-empty areas. */
   names(): readonly string[] {
     const all = new Set([...this.#durable.keys(), ...this.#cached.map(({ name }) => name)]);
     return [...all].filter((name) => this.read(name) !== undefined).toSorted();
   }
 
-  /** `null` clears. With an owner it waits in the page cache until `writeBack`. */
+  /**
+   * Writes an area, or clears it if the value is `null`. A write with an owner stays in the page cache until
+   * `writeBack`.
+   */
   write(name: string, area: Area, owner?: string): void {
     this.#writes += 1;
     this.#cached.push({ name, ...area, isOnDisk: owner === undefined, ...(owner === undefined ? {} : { owner }) });
   }
 
-  /** The pages of this owner go to the disk; that alone makes nothing durable. */
+  /** Moves this owner's pages to the disk's cache, which does not yet make them durable. */
   writeBack(owner: string): void {
     for (const write of this.#cached) if (write.owner === owner) write.isOnDisk = true;
   }
 
-  /** The disk's FLUSH command. */
+  /** Simulates the disk's FLUSH command. */
   flush(): void {
     if (this.isLying) return;
-    const left: Write[] = [];
+    const pending: CachedWrite[] = [];
     for (const write of this.#cached) {
       if (write.isOnDisk) this.#durable.set(write.name, write.value);
-      else left.push(write);
+      else pending.push(write);
     }
-    this.#cached = left;
+    this.#cached = pending;
   }
 
-  powerCut(remains: () => Remains): void {
+  powerCut(chooseFate: () => Remains): void {
     for (const write of this.#cached) {
-      const fate = remains();
+      const fate = chooseFate();
       if (fate === "lost") continue;
       if (fate === "torn" && write.torn === undefined) continue;
       this.#durable.set(write.name, fate === "torn" ? write.torn : write.value);
@@ -82,12 +91,12 @@ export class VolatileDisk {
     this.#cached = [];
   }
 
-  /** As it came from the shop, or from another machine. */
+  /** Sets durable initial content, as if the disk came from the factory or from another machine. */
   put(name: string, value: unknown): void {
     this.#durable.set(name, value);
   }
 
-  /** All that the next boot can depend on. */
+  /** Returns all state that the next boot can depend on. */
   contents(): unknown {
     return [[...this.#durable], this.#cached];
   }

@@ -1,4 +1,7 @@
-/** Encrypted volumes that are added in service; disks and arrays are in test/crash/disk-add.test.ts. */
+/**
+ * Tests adding encrypted volumes to a node in service. Plain disks and arrays are covered in
+ * test/crash/disk-add.test.ts.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
@@ -13,11 +16,11 @@ setDefaultTimeout(120_000);
 const SOURCE = "/etc/corium/secrets/vault";
 const KEY = "/var/lib/corium/luks/vault.key";
 const PASSPHRASE = "correct horse battery staple";
-const GROWN = `${BARE}luks:
+const DOCUMENT_WITH_VOLUME = `${BARE}luks:
   - { name: vault, device: { serial: A }, unlock: passphrase, passphraseFrom: { file: ${SOURCE} }, mountPoint: /srv/vault }
 `;
 
-function rig({ hasSource = true, canMount = true } = {}) {
+function setUp({ hasSource = true, canMount = true } = {}) {
   const luks = fakeLuks({ "/dev/vdb": { serial: "A" } });
   const header = () => luks.disks.get("/dev/vdb")?.header;
   const host = fakeHost({
@@ -47,19 +50,19 @@ function rig({ hasSource = true, canMount = true } = {}) {
   return { luks, header, host, node, state: node.state, reboot };
 }
 
-test("a volume is made, opened, mounted and recorded, wherever power is lost", async () => {
-  const whole = rig();
-  expect(await addStorage(whole.node, GROWN)).toBeUndefined();
-  expect(whole.host.calls.length).toBeGreaterThan(50);
-  for (let call = 1; call <= whole.host.calls.length; call += 1) {
-    const { luks, header, host, node, state, reboot } = rig();
+test("creates, opens, mounts and records a volume despite a power loss at any point", async () => {
+  const reference = setUp();
+  expect(await addStorage(reference.node, DOCUMENT_WITH_VOLUME)).toBeUndefined();
+  expect(reference.host.calls.length).toBeGreaterThan(50);
+  for (let call = 1; call <= reference.host.calls.length; call += 1) {
+    const { luks, header, host, node, state, reboot } = setUp();
     host.dieAt(call, "after");
-    await expect(addStorage(node, GROWN)).rejects.toBeInstanceOf(MachineDied);
-    const wasBegun = state.meta.get("disk-add") !== undefined;
+    await expect(addStorage(node, DOCUMENT_WITH_VOLUME)).rejects.toBeInstanceOf(MachineDied);
+    const hadStarted = state.meta.get("disk-add") !== undefined;
     const wasMounted = luks.mounted !== undefined;
     reboot();
     await resumeAddition(node);
-    if (!wasBegun) expect(await addStorage(node, GROWN)).toBeUndefined();
+    if (!hadStarted) expect(await addStorage(node, DOCUMENT_WITH_VOLUME)).toBeUndefined();
     expect(state.operations.list()[0], `call ${call}`).toMatchObject({ kind: "disk-add", phase: "succeeded" });
     expect(state.owned.list()).toMatchObject([{ uuid: header()?.uuid, filesystemUuid: header()?.inside?.uuid }]);
     expect(state.baseline.get()?.rendered["/etc/crypttab"]).toBe(sha256Of(host.text("/etc/crypttab") ?? ""));
@@ -69,15 +72,15 @@ test("a volume is made, opened, mounted and recorded, wherever power is lost", a
   }
 });
 
-test("without its passphrase no disk is written", async () => {
-  const { header, node } = rig({ hasSource: false });
-  expect(await addStorage(node, GROWN)).toContain("no value for luks[vault].passphraseFrom");
+test("writes to no disk if the passphrase is unavailable", async () => {
+  const { header, node } = setUp({ hasSource: false });
+  expect(await addStorage(node, DOCUMENT_WITH_VOLUME)).toContain("no value for luks[vault].passphraseFrom");
   expect(header()).toBeUndefined();
 });
 
-test("one that can't be mounted is closed, and neither its line nor its key stays", async () => {
-  const { luks, host, node, state } = rig({ canMount: false });
-  expect(await addStorage(node, GROWN)).toContain("srv-vault.mount could not be started");
+test("closes a volume that cannot be mounted and removes its crypttab line and key", async () => {
+  const { luks, host, node, state } = setUp({ canMount: false });
+  expect(await addStorage(node, DOCUMENT_WITH_VOLUME)).toContain("srv-vault.mount could not be started");
   expect(state.operations.list()).toMatchObject([{ phase: "rolled-back" }]);
   expect([luks.open.size, host.text(KEY), host.paths("/var/lib/corium/etc")]).toEqual([0, undefined, []]);
 });

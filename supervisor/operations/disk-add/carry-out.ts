@@ -1,6 +1,6 @@
 /**
- * Adds disks, arrays and volumes to a node in service, as one operation. After a power cut or a restart of the daemon the
- * same operation goes on, on the disks that were agreed to and on no others. One that fails is taken back.
+ * Adds disks, arrays and encrypted volumes to a node in service, as one operation. After a power loss or a daemon
+ * restart the same operation resumes, but only on the disks that were confirmed. A failed operation is rolled back.
  */
 import { replaceSource } from "../../../apply/apply-document.ts";
 import { nodeFingerprintKey } from "../../../apply/fingerprint-key.ts";
@@ -32,111 +32,120 @@ import type { Addition, DiskAdding, PlannedAddition } from "./model.ts";
 
 const SECRETS = { id: "secrets", title: "get the passphrases" };
 const RECORD = { id: "add:record", title: "record what the node runs" };
-const TAKE_BACK = { id: "add:take-back", title: "take the new storage out again" };
-/** For how long after a boot disks, arrays and mounts may still be coming. */
-const BOOT_MS = 180_000;
+const ROLLBACK = { id: "add:take-back", title: "take the new storage out again" };
+/** Disks, arrays and mounts may still appear for this long after a boot. */
+const BOOT_WAIT_MS = 180_000;
 const POLL_MS = 3_000;
 
-type Done = Promise<Result<void, AppError>>;
+type StepResult = Promise<Result<void, AppError>>;
 
-interface Underway extends DiskAdding {
+interface AdditionContext extends DiskAdding {
   readonly run: Run;
   readonly running: Document;
   readonly proposal: Document;
   readonly added: Document;
 }
 
-function remembered({ state }: DiskAdding): Addition | undefined {
+function loadAddition({ state }: DiskAdding): Addition | undefined {
   const text = state.meta.get("disk-add");
   return text === undefined ? undefined : (JSON.parse(text) as Addition);
 }
 
-function remember({ state }: DiskAdding, addition: Addition): Addition {
+function saveAddition({ state }: DiskAdding, addition: Addition): Addition {
   state.meta.set("disk-add", JSON.stringify(addition));
   return addition;
 }
 
-function forgetIntents({ state, added }: Underway): void {
+function forgetIntents({ state, added }: AdditionContext): void {
   for (const { stepId } of state.journal.intents()) if (isStepOf(added, stepId)) state.journal.forget(stepId);
 }
 
-function underway(adding: DiskAdding, run: Run, { runningText, text }: Addition): Underway {
-  const [running, proposal] = [runningText, text].map((each) => adding.parse(each, ANY_TIME).document);
+function createContext(ports: DiskAdding, run: Run, { runningText, text }: Addition): AdditionContext {
+  const [running, proposal] = [runningText, text].map((each) => ports.parse(each, ANY_TIME).document);
   if (running === undefined || proposal === undefined) throw new Error("a document that was read can't be read again");
-  return { ...adding, run, running, proposal, added: addedTo(running, proposal) };
+  return { ...ports, run, running, proposal, added: addedTo(running, proposal) };
 }
 
-/** The plan is made true in the background. `ended` rejects when the database is gone: the next daemon goes on. */
-export function beginAddition(adding: DiskAdding, planned: PlannedAddition, requester: Requester): Begun {
-  const run = beginRun(adding, "disk-add", requester);
+/**
+ * Starts executing the plan in the background. `ended` rejects if the database becomes unavailable, and the next daemon
+ * then resumes the operation.
+ */
+export function beginAddition(ports: DiskAdding, planned: PlannedAddition, requester: Requester): Begun {
+  const run = beginRun(ports, "disk-add", requester);
   if (!run.ok) return busyWith(run.error);
-  return { kind: "begun", operation: run.value.id, ended: begin(adding, run.value, planned, requester) };
+  return { kind: "begun", operation: run.value.id, ended: begin(ports, run.value, planned, requester) };
 }
 
-async function begin(adding: DiskAdding, run: Run, planned: PlannedAddition, requester: Requester): Promise<void> {
+async function begin(ports: DiskAdding, run: Run, planned: PlannedAddition, requester: Requester): Promise<void> {
   const { request, baseline, plan } = planned;
-  // An apply that is left to be finished is known by its baseline, and would be undone under another.
-  const recovered = await recoverApplies(adding);
-  if (!recovered.ok) return endUnbegun(run, formatError(recovered.error));
-  if (adding.state.baseline.get()?.document.id !== baseline.document.id)
-    return endUnbegun(run, "somebody applied in between");
+  // Finish any pending apply first. It is recognized by its baseline and would be undone if the baseline changed.
+  const recovered = await recoverApplies(ports);
+  if (!recovered.ok) return failBeforeStart(run, formatError(recovered.error));
+  if (ports.state.baseline.get()?.document.id !== baseline.document.id)
+    return failBeforeStart(run, "somebody applied in between");
   const addition: Addition = {
     ...request,
     runningText: baseline.document.text,
     requester,
     made: plan.owned,
     overwritten: plan.disks.filter(({ isOverwritten }) => isOverwritten).map(({ entry }) => entry),
-    shown: uuidsAtStake(plan),
+    shown: listUuidsToOverwrite(plan),
   };
-  const at = underway(adding, run, addition);
-  const noted = recordTogether(adding.state, () => {
-    forgetIntents(at);
-    remember(at, addition);
+  const job = createContext(ports, run, addition);
+  const saved = recordTogether(ports.state, () => {
+    forgetIntents(job);
+    saveAddition(job, addition);
   });
-  if (!noted.ok) return endUnbegun(run, noted.error.message);
-  return conclude(at, addition, await make(at, addition, plan));
+  if (!saved.ok) return failBeforeStart(run, saved.error.message);
+  return conclude(job, addition, await createStorage(job, addition, plan));
 }
 
-function endUnbegun(run: Run, why: string): void {
-  const message = `no storage was added, and nothing was changed: ${why}`;
+function failBeforeStart(run: Run, reason: string): void {
+  const message = `no storage was added, and nothing was changed: ${reason}`;
   run.fail(message, { kind: "disk-add-failed", severity: "error", message });
 }
 
-/** At the daemon's start: what a power cut left in the middle. */
-export async function resumeAddition(adding: DiskAdding, signal?: AbortSignal): Promise<void> {
-  const { host, state } = adding;
-  const cut = cutOff(state).find(({ kind }) => kind === "disk-add");
-  if (cut === undefined) return;
-  const run = takeOver(adding, cut.id);
-  const addition = remembered(adding);
-  if (addition === undefined) return endUnbegun(run, "the machine or the program stopped before the first step");
-  const at = underway(adding, run, addition);
-  if (state.baseline.get()?.document.text === addition.text) return succeed(at, addition);
+/** Runs at daemon startup and resumes a disk addition that a power loss interrupted. */
+export async function resumeAddition(ports: DiskAdding, signal?: AbortSignal): Promise<void> {
+  const { host, state } = ports;
+  const interrupted = cutOff(state).find(({ kind }) => kind === "disk-add");
+  if (interrupted === undefined) return;
+  const run = takeOver(ports, interrupted.id);
+  const addition = loadAddition(ports);
+  if (addition === undefined) return failBeforeStart(run, "the machine or the program stopped before the first step");
+  const job = createContext(ports, run, addition);
+  if (state.baseline.get()?.document.text === addition.text) return succeed(job, addition);
   const waitWhile = async (isEarly: () => Promise<boolean>): Promise<void> => {
-    while ((await isEarly()) && host.clock.monotonicMs() < BOOT_MS && signal?.aborted !== true)
+    while ((await isEarly()) && host.clock.monotonicMs() < BOOT_WAIT_MS && signal?.aborted !== true)
       await host.clock.sleep(POLL_MS, signal);
   };
   run.report("waiting for the machine's disks");
-  await waitWhile(() => isBooting(adding));
-  if (addition.failure !== undefined) return signal?.aborted === true ? undefined : giveUp(at, addition.failure);
-  await waitWhile(async () => !(await planAgain(at, addition)).ok);
+  await waitWhile(() => isBooting(ports));
+  if (addition.failure !== undefined) return signal?.aborted === true ? undefined : rollBack(job, addition.failure);
+  await waitWhile(async () => !(await replanAfterInterruption(job, addition)).ok);
   if (signal?.aborted === true) return;
-  const plan = await planAgain(at, addition);
-  if (!plan.ok) return conclude(at, addition, plan);
-  const now = remember(at, { ...addition, made: plan.value.owned });
-  return conclude(at, now, await make(at, now, plan.value));
+  const plan = await replanAfterInterruption(job, addition);
+  if (!plan.ok) return conclude(job, addition, plan);
+  const updated = saveAddition(job, { ...addition, made: plan.value.owned });
+  return conclude(job, updated, await createStorage(job, updated, plan.value));
 }
 
-/** The daemon starts before udev has seen the disks. */
+/** Returns true during early boot. The daemon starts before udev has detected the disks. */
 async function isBooting({ host }: DiskAdding): Promise<boolean> {
   const target = await host.systemd.status("basic.target");
   return !target.ok || target.value.activeState !== "active";
 }
 
-/** A selector or a kernel's name may mean another disk after a boot. */
-async function planAgain(at: Underway, addition: Addition): Promise<Result<AdditionPlan, AppError>> {
-  const { running, proposal } = at;
-  const plan = await planOnDisks(at, { running, proposal, isOwnLost: addition.isOwnLost, isResumed: true });
+/**
+ * Plans again and verifies that the disks are the confirmed ones, because a selector or kernel name may refer to a
+ * different disk after a reboot.
+ */
+async function replanAfterInterruption(
+  job: AdditionContext,
+  addition: Addition,
+): Promise<Result<AdditionPlan, AppError>> {
+  const { running, proposal } = job;
+  const plan = await planOnDisks(job, { running, proposal, isOwnLost: addition.isOwnLost, isResumed: true });
   if (!plan.ok) return plan;
   const { findings, owned, disks } = plan.value;
   const refusal = findings.find(({ severity }) => severity === "error");
@@ -146,19 +155,19 @@ async function planAgain(at: Underway, addition: Addition): Promise<Result<Addit
     disks.every(({ entry, isOverwritten }) => !isOverwritten || addition.overwritten.includes(entry));
   if (!isAgreed) return fail("other-disks", "it was cut off, and the disks are not those that were agreed to");
   const ours = madeUuids({ owned: addition.made, intents: [] });
-  const stranger = uuidsAtStake(plan.value).find(
+  const unknownUuid = listUuidsToOverwrite(plan.value).find(
     (uuid) => !addition.shown.includes(uuid) && !ours.includes(mdUuid(uuid)),
   );
-  if (stranger === undefined) return plan;
-  return fail("other-data", `it was cut off, and one of the disks has got data since, under the UUID ${stranger}`);
+  if (unknownUuid === undefined) return plan;
+  return fail("other-data", `it was cut off, and one of the disks has got data since, under the UUID ${unknownUuid}`);
 }
 
-const uuidsAtStake = ({ disks }: AdditionPlan): readonly string[] =>
+const listUuidsToOverwrite = ({ disks }: AdditionPlan): readonly string[] =>
   disks.flatMap(({ disk, isOverwritten }) => (isOverwritten ? disk.signatures.flatMap(({ uuid }) => uuid ?? []) : []));
 
-async function make(at: Underway, addition: Addition, { steps }: AdditionPlan): Done {
-  const { host, state, run, added } = at;
-  // A source may give its secret once only: after a cut the one that was kept for the volume will do.
+async function createStorage(job: AdditionContext, addition: Addition, { steps }: AdditionPlan): StepResult {
+  const { host, state, run, added } = job;
+  // A source may provide its secret only once, so fall back to the volume's stored passphrase after an interruption.
   const sources = passphraseSources(added).map((field) => ({
     ...field,
     fallbackFile: passphraseFile(field.path.slice("luks[".length, field.path.indexOf("]"))),
@@ -166,21 +175,25 @@ async function make(at: Underway, addition: Addition, { steps }: AdditionPlan): 
   run.plan([...(sources.length === 0 ? [] : [SECRETS]), ...steps, RECORD]);
   const fetched = sources.length === 0 ? ok([]) : await run.step(SECRETS, () => resolveSecrets(host, sources, run));
   if (!fetched.ok) return fetched;
-  // The daemon may load no module, and on a node without arrays nobody has. If this fails, mdadm says what it lacks.
+  // The daemon is not allowed to load kernel modules, and md_mod is not loaded on a node without arrays. If this fails,
+  // mdadm reports what is missing.
   if (added.raid.length > 0) await host.systemd.start("modprobe@md_mod.service");
   const made = await execute(steps, storageExecutors, {
     host,
     secrets: new Map([...inlineSecrets(added), ...fetched.value]),
     journal: state.journal,
-    inventory: at.inventory,
+    inventory: job.inventory,
     onStep: run.onStep,
     onMessage: run.report,
   });
-  return made.ok ? run.step(RECORD, () => record(at, addition)) : made;
+  return made.ok ? run.step(RECORD, () => record(job, addition)) : made;
 }
 
-/** Storage, document and baseline: one moment. */
-async function record({ host, state, proposal, added }: Underway, { text, requester, made }: Addition): Done {
+/** Records the storage, the document and the baseline in one transaction. */
+async function record(
+  { host, state, proposal, added }: AdditionContext,
+  { text, requester, made }: Addition,
+): StepResult {
   const paths = renderStorage(added).map(({ path }) => path);
   const digests = await digestFiles(host, paths);
   if (!digests.ok) return digests;
@@ -202,35 +215,39 @@ async function record({ host, state, proposal, added }: Underway, { text, reques
   });
 }
 
-const conclude = (at: Underway, addition: Addition, made: Awaited<Done>): Promise<void> =>
-  made.ok ? succeed(at, addition) : giveUp(at, formatError(made.error));
+const conclude = (job: AdditionContext, addition: Addition, made: Awaited<StepResult>): Promise<void> =>
+  made.ok ? succeed(job, addition) : rollBack(job, formatError(made.error));
 
-async function succeed(at: Underway, { text, runningText }: Addition): Promise<void> {
-  const { state, run, added } = at;
-  const source = await replaceSource(at, { sourceSha256: sha256Of(runningText) }, text);
+async function succeed(job: AdditionContext, { text, runningText }: Addition): Promise<void> {
+  const { state, run, added } = job;
+  const source = await replaceSource(job, { sourceSha256: sha256Of(runningText) }, text);
   const message = `${entriesOf(added).join(", ")} added to the node`;
   state.transaction(() => {
     state.meta.remove("disk-add");
     if (source.ok) return run.succeed({ kind: "disk-added", severity: "info", message });
-    const but = `${message}, but its file still holds the old document: ${source.error.message}`;
-    run.succeed({ kind: "disk-added", severity: "warning", message: but });
+    const warning = `${message}, but its file still holds the old document: ${source.error.message}`;
+    run.succeed({ kind: "disk-added", severity: "warning", message: warning });
   });
 }
 
-async function giveUp(at: Underway, failure: string): Promise<void> {
-  const { host, state, run, added } = at;
-  const addition = remembered(at);
-  if (addition !== undefined) remember(at, { ...addition, failure });
+async function rollBack(job: AdditionContext, failure: string): Promise<void> {
+  const { host, state, run, added } = job;
+  const addition = loadAddition(job);
+  if (addition !== undefined) saveAddition(job, { ...addition, failure });
   const context = { host, secrets: new Map(), report: run.report };
-  const undone = await run.step(TAKE_BACK, () => takeBack(added, addition?.made ?? [], context));
-  const left = undone.ok
+  const undone = await run.step(ROLLBACK, () => takeBack(added, addition?.made ?? [], context));
+  const resultingState = undone.ok
     ? "the node runs the document that it ran; what was overwritten on the new disks stays so"
     : `it could not be taken out again (${undone.error.message}): give \`cctl disk add\` the same document again`;
-  const event = { kind: "disk-add-failed", severity: "error", message: `${failure.split("\n")[0]}; ${left}` } as const;
+  const event = {
+    kind: "disk-add-failed",
+    severity: "error",
+    message: `${failure.split("\n")[0]}; ${resultingState}`,
+  } as const;
   state.transaction(() => {
     state.meta.remove("disk-add");
-    // What is on the disks is judged anew by the next plan, and overwritten only with consent.
-    forgetIntents(at);
-    run.end({ phase: undone.ok ? "rolled-back" : "failed", failureReason: `${failure}\n${left}` }, event);
+    // Forget the intents, so that the next plan inspects the disks again and overwrites them only with new consent.
+    forgetIntents(job);
+    run.end({ phase: undone.ok ? "rolled-back" : "failed", failureReason: `${failure}\n${resultingState}` }, event);
   });
 }

@@ -1,4 +1,7 @@
-/** What adding the new storage of a document would do on this node, or why it is refused. Changes nothing. */
+/**
+ * Determines what adding a document's new storage would do on this node, or why it is refused. This file changes
+ * nothing.
+ */
 import { posix } from "node:path";
 import { diffDocuments } from "../../../apply/classify.ts";
 import { nodeFingerprintKey } from "../../../apply/fingerprint-key.ts";
@@ -28,8 +31,8 @@ import { resolveSecrets, type SecretSourceField } from "../../../provision/first
 import { readHidden, readVolumeFacts, readWritten } from "../../../provision/storage/run-steps.ts";
 import type { AddRequest, DiskAdding, PlannedAddition } from "./model.ts";
 
-export async function lookAtAddition(adding: DiskAdding, request: AddRequest): Promise<PlannedAddition | Refused> {
-  const { host, state, parse } = adding;
+export async function lookAtAddition(ports: DiskAdding, request: AddRequest): Promise<PlannedAddition | Refused> {
+  const { host, state, parse } = ports;
   const baseline = state.baseline.get();
   if (baseline === undefined)
     return refused(
@@ -52,15 +55,15 @@ export async function lookAtAddition(adding: DiskAdding, request: AddRequest): P
     fingerprintKey: nodeFingerprintKey(state.meta, host.random),
     replaced: state.replacements.done(),
   });
-  const others = [...fields, ...removed].map(({ path }) => path).filter((path) => !entries.includes(path));
-  if (others.length > 0) {
-    const error = `the document may differ from the one that the node runs only by new entries of disks, raid and luks, but it also changes ${others.join(", ")}; leave that for \`cctl apply\`; nothing was changed`;
+  const otherChanges = [...fields, ...removed].map(({ path }) => path).filter((path) => !entries.includes(path));
+  if (otherChanges.length > 0) {
+    const error = `the document may differ from the one that the node runs only by new entries of disks, raid and luks, but it also changes ${otherChanges.join(", ")}; leave that for \`cctl apply\`; nothing was changed`;
     return refused(409, "not-only-storage", error);
   }
   if (entries.length === 0)
     return refused(409, "nothing-new", "the document has no entry of disks, raid or luks that this node lacks");
 
-  const plan = await planOnDisks(adding, { running, proposal, isOwnLost: request.isOwnLost, isResumed: false });
+  const plan = await planOnDisks(ports, { running, proposal, isOwnLost: request.isOwnLost, isResumed: false });
   if (!plan.ok) return refused(503, plan.error.code, `nothing was changed: ${formatError(plan.error)}`);
   if (hasErrors(plan.value.findings)) {
     const error = "the storage is not added, and nothing was changed; see problems";
@@ -69,38 +72,42 @@ export async function lookAtAddition(adding: DiskAdding, request: AddRequest): P
   return { kind: "planned", request, baseline, added, plan: plan.value };
 }
 
-interface Wanted extends Pick<AddRequest, "isOwnLost"> {
+interface AdditionOptions extends Pick<AddRequest, "isOwnLost"> {
   readonly running: Document;
   readonly proposal: Document;
-  /** Only then are the journal's intents for the new entries those of this addition. */
+  /** True when resuming. Only then do the journal's intents for the new entries belong to this addition. */
   readonly isResumed: boolean;
 }
 
-export async function planOnDisks(adding: DiskAdding, wanted: Wanted): Promise<Result<AdditionPlan, AppError>> {
-  const { host, state } = adding;
-  const added = addedTo(wanted.running, wanted.proposal);
-  const inventory = await adding.inventory();
+export async function planOnDisks(
+  ports: DiskAdding,
+  options: AdditionOptions,
+): Promise<Result<AdditionPlan, AppError>> {
+  const { host, state } = ports;
+  const added = addedTo(options.running, options.proposal);
+  const inventory = await ports.inventory();
   if (!inventory.ok) return inventory;
-  const intents = state.journal.intents().filter(({ stepId }) => wanted.isResumed || !isStepOf(added, stepId));
+  const intents = state.journal.intents().filter(({ stepId }) => options.isResumed || !isStepOf(added, stepId));
   const records = { inventory: inventory.value, owned: state.owned.list(), intents };
   const volumes =
     added.luks.length === 0
       ? undefined
-      : await readVolumeFacts(host, added, records, ({ name }) => passphraseAtHand(host, added, name));
+      : await readVolumeFacts(host, added, records, ({ name }) => readLocalPassphrase(host, added, name));
   if (volumes?.ok === false) return volumes;
   const noFolders: string[] = [];
   for (const point of mountPointsOf(added)) {
-    const isFolder = await mayBeFolder(host, point);
-    if (!isFolder.ok) return isFolder;
-    if (!isFolder.value) noFolders.push(point);
+    const isDirectory = await canBeDirectory(host, point);
+    if (!isDirectory.ok) return isDirectory;
+    if (!isDirectory.value) noFolders.push(point);
   }
   return ok(
     planAddition({
-      ...wanted,
+      ...options,
       ...records,
       ...(volumes === undefined ? {} : { volumes: volumes.value }),
-      // No clock decides it: what the journal has of the new entries was made under this consent, and nothing else was.
-      ...(wanted.isOwnLost ? { ownLossSinceMs: 0 } : {}),
+      // No timestamp is needed: every journal intent for the new entries was created under this consent, and no other
+      // intent was.
+      ...(options.isOwnLost ? { ownLossSinceMs: 0 } : {}),
       hidden: await readHidden(host, added),
       written: await readWritten(host),
       mounted: (await findMounts(host)).map(({ point }) => point),
@@ -110,34 +117,42 @@ export async function planOnDisks(adding: DiskAdding, wanted: Wanted): Promise<R
   );
 }
 
-/** Whether all that is there of the path is folders. A link may lead to k0s's, and systemd mounts nothing through one. */
-async function mayBeFolder(host: Host, path: string): Promise<Result<boolean, AppError>> {
+/**
+ * Returns true if every existing component of the path is a real directory. A symlink could point into k0s's data, and
+ * systemd does not mount through symlinks.
+ */
+async function canBeDirectory(host: Host, path: string): Promise<Result<boolean, AppError>> {
   if (path === "/") return ok(true);
-  const above = await mayBeFolder(host, posix.dirname(path));
-  if (!above.ok || !above.value) return above;
+  const parent = await canBeDirectory(host, posix.dirname(path));
+  if (!parent.ok || !parent.value) return parent;
   const found = await host.files.stat(path, { noFollow: true });
   return found.ok ? ok(found.value === null || found.value.kind === "directory") : found;
 }
 
-/** The sources of the passphrases of a document's volumes. */
 export const passphraseSources = (document: Document): readonly SecretSourceField[] =>
   secretFields(document).flatMap(({ path, source }) =>
     source !== undefined && path.startsWith("luks[") ? [{ path, source }] : [],
   );
 
-/** A plan asks no server, which may give a secret once only, and waits for no file. */
-async function passphraseAtHand(host: Host, document: Document, volume: string): Promise<Secret | undefined> {
+/**
+ * Returns the passphrase if it is inline or in a local file. Planning never contacts a server, which may provide a
+ * secret only once, and never waits for a file.
+ */
+async function readLocalPassphrase(host: Host, document: Document, volume: string): Promise<Secret | undefined> {
   const path = `luks[${volume}].passphraseFrom`;
   const file = passphraseSources(document).find((each) => each.path === path)?.source.file;
   if (file === undefined) return inlineSecrets(document).get(`luks[${volume}].passphrase`);
-  const got = await resolveSecrets(host, [{ path, source: { file } }], { report: () => undefined });
-  return got.ok ? got.value.get(path) : undefined;
+  const resolved = await resolveSecrets(host, [{ path, source: { file } }], { report: () => undefined });
+  return resolved.ok ? resolved.value.get(path) : undefined;
 }
 
-/** The plan as it is shown. Its confirmation changes with the document, the node's own, a disk, or what is seen on one. */
+/**
+ * Converts the plan to the API response. The confirmation token changes if the new document, the running document, a
+ * disk or a disk's contents change.
+ */
 export function answerOf({ request, baseline, added, plan }: PlannedAddition): AddStorageAnswer {
   const steps = plan.steps.map(({ id, title }) => ({ id, title }));
-  const seen = plan.disks.map(({ entry, disk }) => [entry, disk.identity, disk.signatures, disk.partitions]);
+  const diskContents = plan.disks.map(({ entry, disk }) => [entry, disk.identity, disk.signatures, disk.partitions]);
   return {
     status: "planned",
     disks: plan.disks.map(describeTaken),
@@ -151,6 +166,6 @@ export function answerOf({ request, baseline, added, plan }: PlannedAddition): A
         .map(({ name }) => `only this TPM opens volume ${name} until \`cctl luks recovery NODE ${name}\` is run`),
     ],
     warnings: plan.findings,
-    confirmation: sha256Of(JSON.stringify([request, baseline.document.id, steps, seen])),
+    confirmation: sha256Of(JSON.stringify([request, baseline.document.id, steps, diskContents])),
   };
 }

@@ -1,4 +1,4 @@
-/** Storage that is added to a node in service: what is asked for, what it takes, and what is remembered of it. */
+/** Defines the request, the plan and the persisted record for adding storage to a node in service. */
 import type { ApplyDependencies } from "../../../apply/service/model.ts";
 import type { Document } from "../../../config/document.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
@@ -13,9 +13,9 @@ export interface DiskAdding extends ApplyDependencies {
 }
 
 export interface AddRequest {
-  /** The node's document with the new entries; becomes source 1. */
+  /** The node's document with the new storage entries. It replaces /etc/corium/config.yaml. */
   readonly text: string;
-  /** `--wipe-own`: what a Corium made on the new disks may be lost, where their entry says `wipe`. */
+  /** Set by `--wipe-own`. It allows erasing data that Corium created on the new disks if their entry says `wipe`. */
   readonly isOwnLost: boolean;
 }
 
@@ -23,22 +23,28 @@ export interface PlannedAddition {
   readonly kind: "planned";
   readonly request: AddRequest;
   readonly baseline: Baseline;
-  /** The proposal with its new entries alone. */
+  /** The proposed document reduced to its new storage entries. */
   readonly added: Document;
   readonly plan: AdditionPlan;
 }
 
-/** In `meta` from before the first step until the end of the operation. */
+/**
+ * The record of a running disk addition. It is stored in the `meta` table from before the first step until the
+ * operation ends.
+ */
 export interface Addition extends AddRequest {
-  /** What the node ran when it began. */
+  /** The document that the node was running when the addition started. */
   readonly runningText: string;
   readonly requester: Requester;
-  /** Each entry with the disks that were agreed to, and with the UUIDs of the latest plan. */
+  /** The new storage entries, each with its confirmed disks and the UUIDs from the latest plan. */
   readonly made: readonly OwnedStorage[];
   /** The entries whose disks may be overwritten. */
   readonly overwritten: readonly string[];
-  /** The UUIDs of what was on them: that may be lost, and nothing that has come there since. */
+  /**
+   * The UUIDs of the data that was on those disks at confirmation. Only that data may be erased, not anything written
+   * since.
+   */
   readonly shown: readonly string[];
-  /** Why it failed: from then on it is only taken back. */
+  /** The reason the addition failed. Once this is set, the addition is only rolled back. */
   readonly failure?: string;
 }

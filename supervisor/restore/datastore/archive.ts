@@ -1,6 +1,7 @@
 /**
- * What `k0s restore` is given: the entries of a backup that the caller keeps, with this node's own k0s.yaml. k0s takes the
- * address of etcd's one member from the k0s.yaml in the archive, and with another machine's nobody could ever join.
+ * Builds the input for `k0s restore`: the selected entries of a backup plus this node's own k0s.yaml. k0s takes the
+ * address of the single etcd member from the k0s.yaml in the archive, so with another machine's file no controller
+ * could ever join.
  */
 import { createGzip } from "node:zlib";
 import { readK0sArchive } from "../../../lib/archive/k0s-archive.ts";
@@ -13,7 +14,7 @@ import type { EntryFilter } from "./stacks.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 
-/** The k0s.yaml comes last, after all of the backup has proved valid. Without it k0s restores nothing. */
+/** The k0s.yaml is written last, after the whole backup has been validated, because k0s restores nothing without it. */
 export function archiveFor(k0s: ByteStream, config: Uint8Array, keep: EntryFilter, ports: RevisionPorts): ByteStream {
   async function* entries(): AsyncIterable<Entry> {
     for await (const entry of readK0sArchive(k0s)) if (keep(entry.name)) yield* withRaisedRevision(entry, ports);

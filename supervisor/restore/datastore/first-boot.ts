@@ -1,4 +1,4 @@
-/** A first boot that goes on from a backup: two more steps, around those that start k0s. */
+/** Implements the two extra steps of a first boot that restores a backup: one before k0s starts and one after. */
 import { K0S_STACKS } from "../../../config/names.ts";
 import { K0S_CONFIG, shownK0s } from "../../../k0s/paths.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
@@ -15,10 +15,16 @@ import { keepEntries, removeStacksExcept } from "./stacks.ts";
 import { ACCEPTED, readStaged, stagedSchema } from "./staged.ts";
 import { commit, discard, setAside, type Swap, unpack, workFolder } from "./swap.ts";
 
-/** Where the API tells bootstrap which part of the staged backup is k0s's. The file is in RAM, since it holds the key. */
+/**
+ * Returns the path of the file in which the API tells bootstrap where the k0s archive is within the staged backup. The
+ * file is in RAM because it holds the decryption key.
+ */
 export const givenArchive = (paths: Swap["paths"]): string => `${workFolder(paths)}/k0s.json`;
 
-/** Asked before the first step too: without its backup the machine must neither wipe disks nor found a cluster. */
+/**
+ * Fails if a restore is pending but a reboot has lost the staged backup's key. This runs before the first step, because
+ * without its backup the machine must neither wipe disks nor create a cluster.
+ */
 export async function refuseLostBackup({ host, paths, state }: Restoring): Promise<Result<void, AppError>> {
   if (readRestored(state.meta)?.firstBoot?.isUnpacked !== false) return ok(undefined);
   const found = await host.files.stat(givenArchive(paths));
@@ -36,27 +42,27 @@ export interface Restoring extends Swap {
   readonly state: Pick<State, "meta" | "handover">;
 }
 
-export function restoreExecutors(restoring: Restoring, warn: (message: string) => void): Executors<RestoreStep> {
-  const { host, paths, state } = restoring;
+export function restoreExecutors(ports: Restoring, warn: (message: string) => void): Executors<RestoreStep> {
+  const { host, paths, state } = ports;
   let isTidy = false;
   return {
     "restore:unpack": {
       argv: () => [shownK0s("restore", "-")],
       check: async () => ok(readRestored(state.meta)?.firstBoot?.isUnpacked === true ? "done" : "todo"),
       run: async ({ restored, stacks }) => {
-        // Once more: those behind an overlay can be asked only now.
-        const alone = refuseAnswering(await whoAnswers(host, restored));
-        if (!alone.ok) return alone;
-        const given = await host.files.readText(givenArchive(paths));
-        if (!given.ok) return given;
-        const k0s = readStaged(host.files, ACCEPTED, stagedSchema.parse(parseJson(given.value)));
+        // Check again, because controllers behind an overlay network are reachable only now.
+        const noOldControllers = refuseAnswering(await whoAnswers(host, restored));
+        if (!noOldControllers.ok) return noOldControllers;
+        const archiveInfo = await host.files.readText(givenArchive(paths));
+        if (!archiveInfo.ok) return archiveInfo;
+        const k0s = readStaged(host.files, ACCEPTED, stagedSchema.parse(parseJson(archiveInfo.value)));
         const config = await host.files.read(K0S_CONFIG);
         if (!config.ok) return config;
         const archive = archiveFor(k0s, config.value, keepEntries(K0S_STACKS), { host, warn });
         const unpacked = await inTurn([
-          () => setAside(restoring),
+          () => setAside(ports),
           () => removeStacksExcept(host.files, stacks),
-          () => unpack(restoring, archive),
+          () => unpack(ports, archive),
         ]);
         if (!unpacked.ok) return unpacked;
         recordRestored(state.meta, { ...restored, firstBoot: { ...restored.firstBoot, isUnpacked: true } });
@@ -67,13 +73,13 @@ export function restoreExecutors(restoring: Restoring, warn: (message: string) =
       argv: () => [],
       check: async () => ok(isTidy ? "done" : "todo"),
       run: async ({ restored, hostname }) => {
-        for (const left of await forgetFormer(host, restored, hostname)) warn(left);
+        for (const warning of await forgetFormer(host, restored, hostname)) warn(warning);
         const handedOver = restored.firstBoot?.handedOver;
         if (handedOver !== undefined) state.handover.finish(handedOver);
         dateRestore(state.meta, host.clock.nowMs());
         const tidied = await inTurn([
-          () => commit(restoring),
-          () => discard(restoring),
+          () => commit(ports),
+          () => discard(ports),
           () => host.files.remove(ACCEPTED),
           () => host.files.remove(workFolder(paths), { recursive: true }),
         ]);

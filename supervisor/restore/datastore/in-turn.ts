@@ -1,12 +1,12 @@
 import { ok, type Result } from "../../../lib/core/result.ts";
 
-/** One after another, until one fails. */
+/** Runs the tasks one after another and stops at the first failure. */
 export async function inTurn<E>(
-  works: readonly (() => Result<unknown, E> | Promise<Result<unknown, E>>)[],
+  tasks: readonly (() => Result<unknown, E> | Promise<Result<unknown, E>>)[],
 ): Promise<Result<void, E>> {
-  for (const work of works) {
-    const done = await work();
-    if (!done.ok) return done;
+  for (const task of tasks) {
+    const result = await task();
+    if (!result.ok) return result;
   }
   return ok(undefined);
 }

@@ -22,22 +22,22 @@ const stack = (name: string, ...maps: readonly string[]) => ({
     content: JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: map, namespace: "apps" } }),
   })),
 });
-const compare = (before: object, after: object, more: Partial<Comparison> = {}) =>
+const compare = (before: object, after: object, overrides: Partial<Comparison> = {}) =>
   listRemovals({
     before: documentWith(before),
     after: documentWith(after),
     addons: [],
     handedOver: undefined,
     strayStacks: [],
-    ...more,
+    ...overrides,
   });
 
-test("the same document removes nothing", () => {
+test("removes nothing if the document is unchanged", () => {
   const fields = { addons: [addon("db")], manifests: [stack("site", "a")] };
   expect(compare(fields, fields, { addons: ["db"] })).toEqual({ lost: [], warnings: [] });
 });
 
-test("names add-ons that are dropped or changed, also those that only the cluster had", () => {
+test("lists add-ons that are dropped or changed, including those that only the cluster had", () => {
   const before = { addons: [addon("db"), addon("web"), addon("same")] };
   const after = { addons: [addon("web", "2.0.0"), addon("same"), addon("new")] };
   expect(compare(before, after, { addons: ["db", "of-the-leader"] }).lost).toEqual([
@@ -47,7 +47,7 @@ test("names add-ons that are dropped or changed, also those that only the cluste
   ]);
 });
 
-test("names each object that a stack loses; a stack that is dropped keeps its objects", () => {
+test("lists each object that a stack loses, and warns that a dropped stack keeps its objects", () => {
   const before = { manifests: [stack("site", "a", "b"), stack("old", "c")] };
   expect(compare(before, { manifests: [stack("site", "a"), stack("new", "d")] })).toEqual({
     lost: ["ConfigMap/apps/b: not in the document's stack site, so k0s deletes them"],
@@ -58,7 +58,7 @@ test("names each object that a stack loses; a stack that is dropped keeps its ob
   });
 });
 
-test("a stack that was handed over loses nothing, whatever the document has of it", () => {
+test("reports no loss for a handed-over stack, regardless of the document", () => {
   for (const after of [{}, { manifests: [stack("cni", "a")] }])
     expect(compare({ manifests: [stack("cni", "a", "b")] }, after, { handedOver: "cni" })).toEqual({
       lost: [],
@@ -66,7 +66,7 @@ test("a stack that was handed over loses nothing, whatever the document has of i
     });
 });
 
-test("names what k0s.patch takes away", () => {
+test("lists the components that k0s.patch removes", () => {
   const patched = (spec: object) => ({ k0s: { patch: { spec } } });
   const before = patched({ workerProfiles: [{ name: "big", values: {} }] });
   expect(compare(before, patched({ network: { kubeProxy: { disabled: true } } })).lost).toEqual([
@@ -75,7 +75,7 @@ test("names what k0s.patch takes away", () => {
   ]);
 });
 
-test("another CNI is an error, also one that k0s.patch sets", () => {
+test("reports a different CNI as an error, even if k0s.patch sets it", () => {
   const patched = documentWith({ k0s: { patch: { spec: { network: { provider: "calico" } } } } });
   expect(lintCni(documentWith({}), patched)).toMatchObject([{ severity: "error", path: "network.cni" }]);
   expect(lintCni(documentWith({ network: { cni: "calico" } }), patched)).toEqual([]);

@@ -1,4 +1,7 @@
-/** What k0s will delete from restored data because the node's document differs from the backup's. Pure. */
+/**
+ * Lists what k0s will delete from the restored data because the node's document differs from the backup's. This file is
+ * pure.
+ */
 import type { Document } from "../../../config/document.ts";
 import { clusterConfig } from "../../../k0s/cluster-config.ts";
 import { valueAt } from "../../../k0s/merge.ts";
@@ -6,12 +9,15 @@ import { objectsIn, shownName } from "../../../k0s/objects/wanted.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 
 export interface Comparison {
-  /** The backup's document; absent where this release can't read it. */
+  /** The document in the backup. It is undefined if this release cannot parse it. */
   readonly before: Document | undefined;
   readonly after: Document;
-  /** The add-ons in the backup's cluster. Another controller's document may have had more than `before`. */
+  /**
+   * The add-ons installed in the backed-up cluster. Another controller's document may have listed more of them than
+   * `before` does.
+   */
   readonly addons: readonly string[];
-  /** The stack that the restored node does not apply, because it was handed over. */
+  /** The stack that the restored node does not apply, because it was handed over to GitOps. */
   readonly handedOver: string | undefined;
   /** Stack directories on the node that its document does not name. k0s prunes all of their objects. */
   readonly strayStacks: readonly string[];
@@ -45,7 +51,10 @@ function addonRemovals({ before, after, addons }: Comparison): readonly string[]
   });
 }
 
-/** Maps an identity that ignores the API version, as k0s's applier does, to the name that is shown. */
+/**
+ * Returns a stack's objects as a map from identity to display name. The identity ignores the API version, as k0s's
+ * applier does.
+ */
 const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, string> =>
   new Map(
     stack.files
@@ -104,7 +113,10 @@ export function listRemovals(comparison: Comparison): Removals {
   };
 }
 
-/** k0s can't change the CNI of a cluster: it would go on with the old one, or run both. */
+/**
+ * Reports an error if the document's CNI differs from the backup's. k0s cannot change a cluster's CNI, and would keep
+ * the old one or run both.
+ */
 export function lintCni(before: Document | undefined, after: Document): readonly Finding[] {
   const [old, wanted] = [before, after].map((document) => specAt(document, "network", "provider"));
   if (typeof old !== "string" || old === wanted) return [];

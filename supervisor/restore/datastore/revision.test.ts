@@ -27,7 +27,7 @@ test("an entry that is not a datastore passes unchanged, and no program runs", a
 describe("etcd", () => {
   const SNAPSHOT = Buffer.from("snapshot");
 
-  /** The output is that of etcdctl 3.5.16 for a snapshot of etcd 3.6.14. */
+  /** The fake's output matches that of etcdctl 3.5.16 for a snapshot of etcd 3.6.14. */
   function withEtcdctl(revision: number): FakeHost {
     const host = fakeHost();
     host.programs.set("etcdctl", ({ argv: [, , verb, , ...flags] }, fake) => {
@@ -38,7 +38,7 @@ describe("etcd", () => {
     return host;
   }
 
-  test("gets a compacted revision that follows the clock, and the digest that k0s checks", async () => {
+  test("gets a compacted revision derived from the clock, and the digest that k0s checks", async () => {
     const host = withEtcdctl(3);
     const { content, warnings } = await raise(host, "etcd-snapshot.db", SNAPSHOT);
     const database = `--bump-revision=${host.clock.nowMs() * 10 - 3} --mark-compacted`;
@@ -63,7 +63,7 @@ describe("etcd", () => {
 });
 
 describe("kine", () => {
-  /** The columns and the index of kine 0.16.3 that matter here. */
+  /** Creates a database with the relevant columns and index of kine 0.16.3. */
   function kineDatabase(...rows: readonly (readonly [id: number, name: string])[]): Uint8Array {
     const database = new Database(":memory:");
     database.run(`CREATE TABLE kine (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT, prev_revision INTEGER);
@@ -86,7 +86,7 @@ describe("kine", () => {
 
   const rowsOf = (content: Uint8Array) => Database.deserialize(content).query("SELECT * FROM kine").values();
 
-  test("gets a compacted revision that follows the clock, and keeps its objects", async () => {
+  test("gets a compacted revision derived from the clock, and keeps its objects", async () => {
     const host = withSqlite();
     const backup = kineDatabase([1, "compact_rev_key"], [7, "/registry/pods/a"]);
     const { content, warnings } = await raise(host, "kine-state-backup.db", backup);

@@ -15,18 +15,18 @@ import { parseJson } from "../../../lib/core/json.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 
-const WORK = `${RESTORE_STAGING}/revision`;
-const COPY = `${WORK}/datastore`;
-const ETCD_DATA = `${WORK}/etcd`;
+const WORK_DIR = `${RESTORE_STAGING}/revision`;
+const COPY = `${WORK_DIR}/datastore`;
+const ETCD_DATA = `${WORK_DIR}/etcd`;
 const TIMEOUT_MS = 10 * 60_000;
 const SHA256_BYTES = 32;
 
 /**
- * The new revision follows the clock, because a fixed step would set it back when the same backup is restored twice. No cluster
- * sustains this many writes, and the result stays exact in JSON.
+ * The new revision is derived from the clock, because a fixed step would move it backwards if the same backup were
+ * restored twice. No cluster sustains this many writes per millisecond, and the result is still an exact JSON number.
  */
 const REVISIONS_PER_MS = 10;
-/** The least step, for a clock that is behind. */
+/** The minimum increase of the revision, which applies if the clock is behind. */
 const MIN_STEP = 1_000_000_000;
 
 const snapshotStatus = z.object({ revision: z.int().nonnegative() });
@@ -45,7 +45,7 @@ export interface RevisionPorts {
 export async function* withRaisedRevision(entry: Entry, { host, warn }: RevisionPorts): AsyncIterable<Entry> {
   const kind = datastoreOf(entry.name);
   if (kind === undefined) return yield entry;
-  orThrow(await host.files.mkdir(WORK, { mode: 0o700 }));
+  orThrow(await host.files.mkdir(WORK_DIR, { mode: 0o700 }));
   await writeCopy(host, entry.content);
   const raise = kind === "etcd" ? raiseEtcd : raiseKine;
   const raised = await raise(host, host.clock.nowMs() * REVISIONS_PER_MS);
@@ -56,7 +56,7 @@ export async function* withRaisedRevision(entry: Entry, { host, warn }: Revision
   }
   yield { ...entry, ...(raised.ok ? raised.value : await readFile(host, COPY)) };
   // k0s has its own copy now and will make a second one, so this one must not take up space.
-  orThrow(await host.files.remove(WORK, { recursive: true }));
+  orThrow(await host.files.remove(WORK_DIR, { recursive: true }));
 }
 
 async function raiseEtcd(host: Host, revision: number): Promise<Result<Datastore, AppError>> {
@@ -87,8 +87,8 @@ async function raiseKine(host: Host, revision: number): Promise<Result<Datastore
 }
 
 async function run(host: Host, argv: readonly [string, ...string[]]): Promise<Result<string, AppError>> {
-  const ran = await host.exec({ argv, timeoutMs: TIMEOUT_MS });
-  return ran.exitCode === 0 ? ok(ran.stdout) : fail("revision", `${argv[0]}: ${failureOf(ran)}`);
+  const result = await host.exec({ argv, timeoutMs: TIMEOUT_MS });
+  return result.exitCode === 0 ? ok(result.stdout) : fail("revision", `${argv[0]}: ${failureOf(result)}`);
 }
 
 async function writeCopy(host: Host, content: ByteStream): Promise<void> {

@@ -1,7 +1,8 @@
 /**
- * Which files of a backup `k0s restore` is given. At each start k0s creates a directory for each of its own manifest stacks
- * and fills it a few seconds later. Its applier does not wait for that, and prunes every object of a stack that it finds
- * empty: the CNI, kube-proxy, CoreDNS and, on k0s 1.35, all add-ons. So no such directory may be empty over restored data.
+ * Selects the files of a backup that are passed to `k0s restore`. At each start k0s creates a directory for each of its
+ * own manifest stacks and fills it a few seconds later. Its applier does not wait for that, and prunes every object of
+ * a stack that it finds empty: the CNI, kube-proxy, CoreDNS and, on k0s 1.35, all add-ons. None of these directories
+ * may therefore be empty when k0s starts on restored data.
  */
 import { K0S_STACKS } from "../../../config/names.ts";
 import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
@@ -10,7 +11,10 @@ import type { Files } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { inTurn } from "./in-turn.ts";
 
-/** Decides by the name of an entry in k0s's archive, which has no `./` before it and no `/` after it. */
+/**
+ * Returns true for an entry of the k0s archive that should be restored. The name has no leading `./` and no trailing
+ * `/`.
+ */
 export type EntryFilter = (name: string) => boolean;
 
 /** Keeps the datastore, the certificates and the named stacks. The document's own stacks never come from the backup. */

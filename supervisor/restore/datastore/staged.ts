@@ -1,6 +1,7 @@
 /**
- * An uploaded backup on the data partition. That is not always the filesystem of the datastore, which may be encrypted or not
- * exist yet. So the file is encrypted with a random key that is held in memory only, and is worthless after a power cut.
+ * Stores an uploaded backup on the data partition. The datastore's own filesystem may be a different one that is
+ * encrypted or does not exist yet. The file is therefore encrypted with a random key held only in memory, so it is
+ * unreadable after a power loss.
  */
 import { type Cipheriv, createCipheriv } from "node:crypto";
 import { z } from "zod";
@@ -8,9 +9,9 @@ import type { ByteStream } from "../../../lib/core/byte-stream.ts";
 import { RESTORE_UPLOADS } from "../../../lib/core/paths.ts";
 import type { Files } from "../../../lib/core/ports.ts";
 
-/** The file while it is uploaded and planned with. */
+/** The path of an uploaded backup during the upload and while the restore is being planned. */
 export const UPLOADING = `${RESTORE_UPLOADS}/uploading`;
-/** The file once a restore has begun with it, where no later upload replaces it. */
+/** The path of an uploaded backup once its restore has started, where a later upload cannot replace it. */
 export const ACCEPTED = `${RESTORE_UPLOADS}/accepted`;
 
 export const KEY_BYTES = 32;
@@ -18,12 +19,12 @@ const AES_BLOCK_BYTES = 16;
 
 export const stagedSchema = z.object({ key: z.hex().length(2 * KEY_BYTES), offset: z.int(), sizeBytes: z.int() });
 
-/** A part of the staged file, with the key in hex. */
+/** A byte range of the staged backup file, with the file's decryption key in hex. */
 export type Staged = Readonly<z.infer<typeof stagedSchema>>;
 
 /**
- * Encrypts or decrypts from `offset` on. Counter mode can begin anywhere. It does not authenticate: damage is found by the
- * manifest's digests and by gzip's checksum.
+ * Returns a cipher that encrypts or decrypts from `offset` onwards, which counter mode allows. Counter mode does not
+ * authenticate, so corruption is detected by the manifest's digests and by gzip's checksum.
  */
 export function cipherAt(key: string, offset: number): Cipheriv {
   const counter = Buffer.alloc(AES_BLOCK_BYTES);

@@ -1,12 +1,12 @@
 /**
- * k0s's data against a backup's, so that a power cut loses neither (docs/adr/0603-restore.md). The old data is set aside by
- * renames, and the name of the folder that holds it says how far that has come:
+ * Swaps k0s's data for a backup's so that a power loss loses neither (docs/adr/0603-restore.md). The old data is set
+ * aside by renames, and the name of the directory that holds it shows the progress:
  *
- *     moving   it holds some of the old data, and the rest is in its place
- *     old      it holds all of it: whatever is in its place is the backup's
- *     spent    the restored cluster has answered, and it is only waiting to be deleted
+ * - restore-moving: holds part of the old data, and the rest is still in place.
+ * - restore-old: holds all of the old data, so anything in place is from the backup.
+ * - restore-spent: the restored cluster is up, and the old data only awaits deletion.
  *
- * While the data in its place may be less than whole a file holds k0s back, at every boot.
+ * While the data in place may be incomplete, a marker file keeps k0s from starting, even across reboots.
  */
 import { callK0s } from "../../../k0s/call.ts";
 import { K0S_DATA, RESTORE_STAGING } from "../../../k0s/paths.ts";
@@ -34,95 +34,104 @@ export interface Swap {
   readonly paths: Pick<Paths, "stateDir" | "runDir">;
 }
 
-type Done = Promise<Result<void, AppError>>;
+type StepResult = Promise<Result<void, AppError>>;
 
-/** In RAM: it holds the key of the staged backup for a first boot. */
+/** This directory is in RAM because it holds the key of the backup staged for a first boot. */
 export const workFolder = ({ runDir }: Swap["paths"]): string => `${runDir}/restore`;
 
-async function isThere({ files }: Host, path: string): Promise<Result<boolean, AppError>> {
+async function exists({ files }: Host, path: string): Promise<Result<boolean, AppError>> {
   const found = await files.stat(path, { noFollow: true });
   return found.ok ? ok(found.value !== null) : found;
 }
 
-/** `work`, where there is something at `path`. */
-async function ifThere(host: Host, path: string, work: () => Done): Done {
-  const there = await isThere(host, path);
-  if (!there.ok) return there;
-  return there.value ? work() : ok(undefined);
+/** Runs `work` only if `path` exists. */
+async function ifExists(host: Host, path: string, work: () => StepResult): StepResult {
+  const found = await exists(host, path);
+  if (!found.ok) return found;
+  return found.value ? work() : ok(undefined);
 }
 
-export const move = (host: Host, from: string, to: string): Done =>
-  ifThere(host, from, () => host.files.rename(from, to));
-const asideOf = (path: string): string => `${MOVING}${path.slice(K0S_DATA.length)}`;
-const erase = (host: Host, path: string): Done =>
-  ifThere(host, path, () => host.files.remove(path, { recursive: true }));
-const release = ({ host, paths }: Swap): Done => host.files.remove(restoreHoldPath(paths));
+export const move = (host: Host, from: string, to: string): StepResult =>
+  ifExists(host, from, () => host.files.rename(from, to));
+const setAsidePath = (path: string): string => `${MOVING}${path.slice(K0S_DATA.length)}`;
+const removeIfExists = (host: Host, path: string): StepResult =>
+  ifExists(host, path, () => host.files.remove(path, { recursive: true }));
+const releaseK0sHold = ({ host, paths }: Swap): StepResult => host.files.remove(restoreHoldPath(paths));
 
 export const isHeld = ({ host, paths }: Swap): Promise<Result<boolean, AppError>> =>
-  isThere(host, restoreHoldPath(paths));
+  exists(host, restoreHoldPath(paths));
 
-/** True between `commit` and the end of `discard`. */
-export const isCommitted = ({ host }: Swap): Promise<Result<boolean, AppError>> => isThere(host, SPENT);
+/** Returns true after `commitDatastoreSwap` and until `deleteOldDatastore` has finished. */
+export const isCommitted = ({ host }: Swap): Promise<Result<boolean, AppError>> => exists(host, SPENT);
 
-/** k0s has ended when this returns, and does not start until the data is whole again. */
-async function hold({ host, paths }: Swap): Done {
+/** Stops k0s and keeps it from starting until its data is complete again. */
+async function holdAndStopK0s({ host, paths }: Swap): StepResult {
   const held = await host.files.write(restoreHoldPath(paths), "", { mode: 0o644 });
   return held.ok ? stop(host) : held;
 }
 
-/** Nothing of k0s runs when this returns. */
-export async function stop(host: Host): Done {
+/** Stops the k0s controller unit. None of its processes is running when this returns. */
+export async function stop(host: Host): StepResult {
   const before = await host.systemd.status(service(UNIT));
   if (!before.ok || before.value.loadState === "not-found") return before.ok ? ok(undefined) : before;
   const stopped = await host.systemd.stop(service(UNIT));
   if (!stopped.ok) return stopped;
-  // A k0s that had to be killed leaves etcd running, with the old files open.
+  // If k0s had to be killed, etcd keeps running with the old files open, so kill the whole unit.
   await killUnit(host, service(UNIT));
   const after = await host.systemd.status(service(UNIT));
   if (!after.ok) return after;
   return isUp(after.value) ? fail("not-stopped", `${UNIT} was told to stop and still runs`) : ok(undefined);
 }
 
-/** Without waiting: at a boot k0s is ordered after the daemon that asks. */
-export async function start({ systemd }: Host): Done {
+/**
+ * Starts the k0s controller without waiting for it, because at boot k0s is ordered after the daemon that calls this.
+ */
+export async function start({ systemd }: Host): StepResult {
   await systemd.resetFailed(service(UNIT));
   return systemd.start(service(UNIT), { noBlock: true });
 }
 
-const moveBack = ({ host }: Swap): Done =>
+const moveBack = ({ host }: Swap): StepResult =>
   inTurn([
     () =>
-      ifThere(host, OLD, () =>
-        inTurn([...REPLACED.map((path) => () => erase(host, path)), () => host.files.rename(OLD, MOVING)]),
+      ifExists(host, OLD, () =>
+        inTurn([...REPLACED.map((path) => () => removeIfExists(host, path)), () => host.files.rename(OLD, MOVING)]),
       ),
-    ...REPLACED.map((path) => () => move(host, asideOf(path), path)),
-    () => erase(host, MOVING),
+    ...REPLACED.map((path) => () => move(host, setAsidePath(path), path)),
+    () => removeIfExists(host, MOVING),
   ]);
 
-/** Stops k0s and takes its data out of its sight. What an earlier restore left is settled first. */
-export async function setAside(swap: Swap): Done {
-  const { host } = swap;
-  const wasHeld = await isHeld(swap);
+/**
+ * Stops k0s and moves its data to a directory that k0s does not use. Anything left by an earlier restore is resolved
+ * first.
+ */
+export async function setAside(ports: Swap): StepResult {
+  const { host } = ports;
+  const wasHeld = await isHeld(ports);
   if (!wasHeld.ok) return wasHeld;
   return inTurn([
-    // Without a hold k0s has been running with what is in its place.
-    () => (wasHeld.value ? ok(undefined) : commit(swap)),
-    () => discard(swap),
-    () => hold(swap),
-    () => moveBack(swap),
-    // Before a first boot it may not be there, and parts of k0s that are not root go through it.
+    // If there was no hold, k0s has been running on the data in place, so any older data is obsolete.
+    () => (wasHeld.value ? ok(undefined) : commit(ports)),
+    () => discard(ports),
+    () => holdAndStopK0s(ports),
+    () => moveBack(ports),
+    // Before a first boot the directory may not exist. It must be world-readable because some k0s components do not run
+    // as root.
     () => host.files.mkdir(K0S_DATA, { mode: 0o755 }),
     () => host.files.mkdir(MOVING, PRIVATE),
-    ...REPLACED.map((path) => () => move(host, path, asideOf(path))),
+    ...REPLACED.map((path) => () => move(host, path, setAsidePath(path))),
     () => host.files.rename(MOVING, OLD),
   ]);
 }
 
-/** After `setAside`; k0s may be started when it returns. `archive` is what `archiveFor` made. */
-export async function unpack(swap: Swap, archive: ByteStream): Done {
-  const { host } = swap;
-  // k0s would report an archive that fails only as one that ends too early.
-  let failure: Awaited<Done> | undefined;
+/**
+ * Restores the archive from `buildK0sRestoreArchive` and releases the hold, so k0s can be started afterwards. Call
+ * `setOldDatastoreAside` first.
+ */
+export async function unpack(ports: Swap, archive: ByteStream): StepResult {
+  const { host } = ports;
+  // Capture the stream's own error, because k0s would report it only as a truncated archive.
+  let failure: Awaited<StepResult> | undefined;
   async function* stdin(): ByteStream {
     try {
       yield* archive;
@@ -131,31 +140,38 @@ export async function unpack(swap: Swap, archive: ByteStream): Done {
     }
   }
   const restored = await inTurn([
-    () => erase(host, RESTORE_STAGING),
+    () => removeIfExists(host, RESTORE_STAGING),
     () => host.files.mkdir(RESTORE_STAGING, PRIVATE),
     async () => {
-      // k0s unpacks the datastore and the keys into its temporary directory, and leaves them there when it refuses.
+      // k0s unpacks the datastore and the keys into its temporary directory, and leaves them there if it fails.
       const env = { TMPDIR: RESTORE_STAGING };
       const args = ["restore", "-", "--config-out", `${RESTORE_STAGING}/k0s.yaml`];
-      const ran = await callK0s(host, args, { stdin: stdin(), env, timeoutMs: RESTORE_TIMEOUT_MS });
-      return failure ?? (ran.exitCode === 0 ? ok(undefined) : fail("k0s-restore", `k0s restore: ${failureOf(ran)}`));
+      const result = await callK0s(host, args, { stdin: stdin(), env, timeoutMs: RESTORE_TIMEOUT_MS });
+      return (
+        failure ?? (result.exitCode === 0 ? ok(undefined) : fail("k0s-restore", `k0s restore: ${failureOf(result)}`))
+      );
     },
   ]);
-  const erased = await erase(host, RESTORE_STAGING);
-  return inTurn([() => restored, () => erased, () => sync(host), () => release(swap)]);
+  const erased = await removeIfExists(host, RESTORE_STAGING);
+  return inTurn([() => restored, () => erased, () => sync(host), () => releaseK0sHold(ports)]);
 }
 
-async function sync(host: Host): Done {
-  const ran = await host.exec({ argv: ["sync", "--file-system", K0S_DATA], timeoutMs: RESTORE_TIMEOUT_MS });
-  return ran.exitCode === 0 ? ok(undefined) : fail("sync", `the data can't be made durable: ${failureOf(ran)}`);
+async function sync(host: Host): StepResult {
+  const result = await host.exec({ argv: ["sync", "--file-system", K0S_DATA], timeoutMs: RESTORE_TIMEOUT_MS });
+  return result.exitCode === 0 ? ok(undefined) : fail("sync", `the data can't be made durable: ${failureOf(result)}`);
 }
 
-/** The point of no return, by one rename. */
-export const commit = ({ host }: Swap): Done => move(host, OLD, SPENT);
+/** Makes the restore final with a single rename. After this the old data cannot be rolled back to. */
+export const commit = ({ host }: Swap): StepResult => move(host, OLD, SPENT);
 
-/** After `commit`. */
-export const discard = ({ host }: Swap): Done => erase(host, SPENT);
+/** Deletes the data from before the restore. Call `commitDatastoreSwap` first. */
+export const discard = ({ host }: Swap): StepResult => removeIfExists(host, SPENT);
 
-/** From any point before `commit` to the old data, with k0s stopped and free to start. */
-export const putBack = (swap: Swap): Done =>
-  inTurn([() => hold(swap), () => moveBack(swap), () => erase(swap.host, RESTORE_STAGING), () => release(swap)]);
+/** Puts the old data back from any point before the commit. k0s is left stopped but free to start. */
+export const putBack = (ports: Swap): StepResult =>
+  inTurn([
+    () => holdAndStopK0s(ports),
+    () => moveBack(ports),
+    () => removeIfExists(ports.host, RESTORE_STAGING),
+    () => releaseK0sHold(ports),
+  ]);

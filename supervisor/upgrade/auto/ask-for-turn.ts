@@ -1,4 +1,7 @@
-/** A worker's way to its turn: it may neither take the Lease nor evict pods, so it asks the controllers to (grant.ts). */
+/**
+ * Lets a worker request the cluster's upgrade lock. A worker may neither take the Lease nor evict pods, so it asks the
+ * controllers to do both (grant.ts).
+ */
 import type { Listed } from "../../../lib/bundle/index-model.ts";
 import { compareK0s } from "../../../lib/bundle/index-select.ts";
 import type { TurnAnswer } from "../../../k0s/cluster/model.ts";
@@ -8,51 +11,61 @@ import { ok, type Result } from "../../../lib/core/result.ts";
 import { type Automatic, type Obstacle, postpone } from "./model.ts";
 import { writeTurn } from "./turn.ts";
 
-const LOOK_MS = 10_000;
-/** Each controller looks every minute, or every second one with the API off. */
-const ANSWER_MS = 5 * 60_000;
-/** From the request, with a drain of ten minutes. No later grant is taken, so the Lease outlasts the trial whatever the clocks say. */
-const GRANT_MS = 20 * 60_000;
+const POLL_INTERVAL_MS = 10_000;
+/** Each controller checks for requests every minute, or every two minutes if its API is disabled. */
+const RESPONSE_TIMEOUT_MS = 5 * 60_000;
+/**
+ * The limit from request to grant, allowing ten minutes for the drain. A later grant is ignored, so the Lease outlasts
+ * the trial boot regardless of clock skew.
+ */
+const GRANT_TIMEOUT_MS = 20 * 60_000;
 
-/** Afterwards the cluster can do without this worker. However it ends, `handOverTurn` has to follow. */
+/**
+ * On success the worker is drained and may reboot. The caller must call `scheduleUpgradeLockRelease` afterwards,
+ * whatever the result.
+ */
 export async function askForTurn(
-  automatic: Automatic,
+  ports: Automatic,
   node: string,
   { version, k0sVersion }: Listed,
 ): Promise<Result<void, Obstacle>> {
-  const { host, running, signal } = automatic;
-  // Without a cluster to ask there is nothing that would have to be taken back.
-  const known = await readAnswer(host, node);
-  if (!known.ok) return postpone("cluster", known.error);
-  const noted = await writeTurn(automatic, {
+  const { host, running, signal } = ports;
+  // Check first that the cluster responds, so that there is nothing to clean up if it does not.
+  const reachable = await readAnswer(host, node);
+  if (!reachable.ok) return postpone("cluster", reachable.error);
+  const recorded = await writeTurn(ports, {
     holder: `the timer of ${node}`,
     trial: { role: "worker", node, version },
   });
-  if (!noted.ok) return postpone("start", noted.error);
+  if (!recorded.ok) return postpone("start", recorded.error);
   const id = Buffer.from(host.random.bytes(8)).toString("hex");
   const newerK0s = compareK0s(k0sVersion, running.k0sVersion) > 0 ? k0sVersion : undefined;
-  const askedMs = host.clock.monotonicMs();
-  const asked = await postRequest(host, node, { id, version, newerK0s });
-  if (!asked.ok) return postpone("cluster", asked.error);
-  let answer: TurnAnswer | undefined;
-  while (host.clock.monotonicMs() - askedMs < (answer?.state === "draining" ? GRANT_MS : ANSWER_MS)) {
-    await host.clock.sleep(LOOK_MS, signal);
+  const requestedMs = host.clock.monotonicMs();
+  const posted = await postRequest(host, node, { id, version, newerK0s });
+  if (!posted.ok) return postpone("cluster", posted.error);
+  let response: TurnAnswer | undefined;
+  while (
+    host.clock.monotonicMs() - requestedMs <
+    (response?.state === "draining" ? GRANT_TIMEOUT_MS : RESPONSE_TIMEOUT_MS)
+  ) {
+    await host.clock.sleep(POLL_INTERVAL_MS, signal);
     if (signal.aborted) return postpone("late", appError("stopped", "the timer was stopped"));
     const read = await readAnswer(host, node);
-    if (read.ok && read.value?.id === id) answer = read.value;
-    if (answer?.state === "granted") return ok(undefined);
-    if (answer?.state === "refused") return postpone(answer.reason, appError("refused", answer.message));
+    if (read.ok && read.value?.id === id) response = read.value;
+    if (response?.state === "granted") return ok(undefined);
+    if (response?.state === "refused") return postpone(response.reason, appError("refused", response.message));
   }
-  return postpone("controllers", silenceAfter(answer, k0sVersion));
+  return postpone("controllers", noResponseError(response, k0sVersion));
 }
 
-function silenceAfter(answer: TurnAnswer | undefined, k0sVersion: string): AppError {
-  if (answer?.state === "draining") return appError("cut", "the controller that drains this worker has fallen silent");
-  const who =
-    answer?.state === "seen"
-      ? `not every controller has said that it has k0s ${k0sVersion}, only ${answer.by.join(", ")}`
+function noResponseError(response: TurnAnswer | undefined, k0sVersion: string): AppError {
+  if (response?.state === "draining")
+    return appError("cut", "the controller that drains this worker has fallen silent");
+  const summary =
+    response?.state === "seen"
+      ? `not every controller has said that it has k0s ${k0sVersion}, only ${response.by.join(", ")}`
       : "no controller has given this worker a turn";
-  return appError("unanswered", `${who} within ${ANSWER_MS / 60_000} min`, {
+  return appError("unanswered", `${summary} within ${RESPONSE_TIMEOUT_MS / 60_000} min`, {
     hint: "one that is down, busy, or of a release that gives no turns does not answer; cctl upgrade needs no turn",
   });
 }

@@ -1,4 +1,7 @@
-/** One attempt of the timer: look, choose, and take the next step that the document allows. */
+/**
+ * Makes one automatic upgrade attempt: fetches the release index, chooses a release and takes the next step that the
+ * document allows.
+ */
 import { type Listed, urlIn } from "../../../lib/bundle/index-model.ts";
 import { selectRelease } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
@@ -18,7 +21,10 @@ import { tellChoice } from "./tell.ts";
 import { handOverTurn, takeTurn } from "./turn.ts";
 
 export interface Attempted {
-  /** `staged`: that may have taken hours, so index and document are looked at anew before the release is started. */
+  /**
+   * After `staged`, the caller reads the index and the document again before starting the release, because the download
+   * may have taken hours.
+   */
   readonly outcome: Result<"done" | "staged", Obstacle>;
   readonly release?: Listed;
 }
@@ -28,51 +34,52 @@ type Outcome = Attempted["outcome"];
 export interface Occasion {
   readonly document: Document;
   readonly hostname: string;
-  /** Too long after the schedule for a restart. */
+  /** True if too much time has passed since the scheduled start to reboot now. */
   readonly isLate: boolean;
 }
 
-export async function attempt(automatic: Automatic, occasion: Occasion): Promise<Attempted> {
-  const { running, upgrades } = automatic;
-  const source = occasion.document.upgrades.source?.url;
+export async function attempt(ports: Automatic, context: Occasion): Promise<Attempted> {
+  const { running, upgrades } = ports;
+  const source = context.document.upgrades.source?.url;
   if (source === undefined) return { outcome: postpone("no-source", NO_SOURCE) };
-  const index = await lookAtSource(automatic, source, running);
+  const index = await lookAtSource(ports, source, running);
   if (!index.ok) return { outcome: postpone(index.error.code === "source" ? "source" : "index", index.error) };
   const status = await upgrades.status();
   if (!status.ok) return { outcome: postpone("stage", status.error) };
   const choice = selectRelease(index.value.releases, { running, failed: status.value.failed });
-  tellChoice(automatic, choice);
+  tellChoice(ports, choice);
   const { release } = choice;
-  const duty = upgradeDutyOf(occasion.document.upgrades);
+  const duty = upgradeDutyOf(context.document.upgrades);
   if (release === undefined || duty === "look") return { outcome: ok("done") };
-  const open = automatic.state.operations.running();
-  if (open !== undefined) return { release, outcome: postpone("busy", appError("busy", inTheWay(open))) };
+  const runningOperation = ports.state.operations.running();
+  if (runningOperation !== undefined)
+    return { release, outcome: postpone("busy", appError("busy", inTheWay(runningOperation))) };
   const { target } = status.value;
   if (target?.digest !== release.digest) {
-    return { release, outcome: await stage(automatic, release, urlIn(source, release.file), target) };
+    return { release, outcome: await stageRelease(ports, release, urlIn(source, release.file), target) };
   }
-  return { release, outcome: duty === "apply" ? await start(automatic, occasion, release) : ok("done") };
+  return { release, outcome: duty === "apply" ? await startUpgrade(ports, context, release) : ok("done") };
 }
 
-async function stage(
-  automatic: Automatic,
+async function stageRelease(
+  ports: Automatic,
   release: Listed,
   url: string,
-  before: UpgradeAnswer["target"],
+  alreadyStaged: UpgradeAnswer["target"],
 ): Promise<Outcome> {
-  const { state, upgrades } = automatic;
-  if (before !== undefined && readRecord(state).staged?.includes(before.digest) !== true) {
-    const message = `somebody has staged release ${before.version}, which the timer neither starts nor replaces`;
+  const { state, upgrades } = ports;
+  if (alreadyStaged !== undefined && readRecord(state).staged?.includes(alreadyStaged.digest) !== true) {
+    const message = `somebody has staged release ${alreadyStaged.version}, which the timer neither starts nor replaces`;
     return postpone("other-staged", appError("staged", message, { hint: "start it with cctl upgrade" }));
   }
-  changeRecord(state, { staged: [release.digest, ...(before === undefined ? [] : [before.digest])] });
-  const staged = await follow(automatic, "stage", await upgrades.stage({ url, requester: TIMER, isDryRun: false }));
+  changeRecord(state, { staged: [release.digest, ...(alreadyStaged === undefined ? [] : [alreadyStaged.digest])] });
+  const staged = await awaitOperation(ports, "stage", await upgrades.stage({ url, requester: TIMER, isDryRun: false }));
   if (!staged.ok) return staged;
   const status = await upgrades.status();
   if (!status.ok) return postpone("stage", status.error);
   const { target } = status.value;
   if (target?.digest === release.digest) return ok("staged");
-  // The bundle's signature says who made it; only the index says that it is wanted.
+  // The bundle's signature proves only who built it. The index determines whether it should be installed.
   changeRecord(state, { staged: target === undefined ? [] : [target.digest] });
   const message = `${url} is not the bundle that the index lists, and is not started`;
   return postpone("stage", appError("swapped", message, { hint: "publish the folder again" }));
@@ -80,39 +87,43 @@ async function stage(
 
 const TOO_LATE: AppError = { code: "late", message: "it is staged, and it is too long after the schedule to restart" };
 
-async function start(automatic: Automatic, occasion: Occasion, release: Listed): Promise<Outcome> {
-  const { upgrades } = automatic;
-  const { document, hostname, isLate } = occasion;
+async function startUpgrade(ports: Automatic, context: Occasion, release: Listed): Promise<Outcome> {
+  const { upgrades } = ports;
+  const { document, hostname, isLate } = context;
   if (isLate) return postpone("late", TOO_LATE);
-  // The dry run spares a drain for nothing. After the drain it tells whether the slot still holds what was chosen.
+  // A dry run before the drain avoids draining for nothing. Another after the drain checks that the slot still holds
+  // the chosen release.
   const apply = async (isDryRun: boolean): Promise<Outcome> => {
-    // A machine that is being switched off must not be restarted instead.
-    if (automatic.signal.aborted) return postpone("late", appError("stopped", "the timer was stopped"));
+    // Do not turn a shutdown that is in progress into a reboot.
+    if (ports.signal.aborted) return postpone("late", appError("stopped", "the timer was stopped"));
     const started = await upgrades.apply({ requester: TIMER, isDryRun });
     if (isDryRun && started.ok && started.value.plan?.to.digest !== release.digest) {
       return postpone("other-staged", appError("staged", "somebody has staged another release meanwhile"));
     }
-    return follow(automatic, "start", started);
+    return awaitOperation(ports, "start", started);
   };
   const checked = await apply(true);
   if (!checked.ok) return checked;
   if (document.role === "single") return apply(false);
-  if ((await handOverTurn(automatic)) === "ending") {
+  if ((await handOverTurn(ports)) === "ending") {
     return postpone("busy", appError("turn", "this node's last turn is not given back yet"));
   }
   const name = hostname.toLowerCase();
-  const turn =
+  const lock =
     document.role === "worker"
-      ? await askForTurn(automatic, name, release)
-      : await takeTurn(automatic, document, name, release.version);
-  const ready = turn.ok ? await apply(true) : turn;
+      ? await askForTurn(ports, name, release)
+      : await takeTurn(ports, document, name, release.version);
+  const ready = lock.ok ? await apply(true) : lock;
   const outcome = ready.ok ? await apply(false) : ready;
-  await handOverTurn(automatic);
+  await handOverTurn(ports);
   return outcome;
 }
 
-/** Until this process is through with the operation; one that goes on after the reboot has not failed. */
-async function follow({ state }: Automatic, reason: PostponedFor, started: Started): Promise<Outcome> {
+/**
+ * Waits until this process has finished its part of the operation. An operation that continues after the reboot counts
+ * as successful.
+ */
+async function awaitOperation({ state }: Automatic, reason: PostponedFor, started: Started): Promise<Outcome> {
   if (!started.ok) return postpone(started.error.code === "busy" ? "busy" : reason, started.error);
   await started.value.ended;
   const { operation } = started.value;

@@ -1,6 +1,7 @@
 /**
- * `corium auto-upgrade`: what corium-upgrade.timer starts. `stopped` runs after it, `finish` is
- * corium-upgrade-finish.service, and `grant` is corium-upgrade-grant.service. Composition root.
+ * Entry point and composition root of `corium auto-upgrade`, which corium-upgrade.timer starts. The `stopped`
+ * subcommand runs after that service ends, `finish` is run by corium-upgrade-finish.service, and `grant` by
+ * corium-upgrade-grant.service.
  */
 import { parseDocument } from "../../../config/load.ts";
 import { realHost } from "../../../lib/host/real.ts";
@@ -30,12 +31,12 @@ export const autoUpgradeCommand: Command = async (argv, io) => {
     return 2;
   }
   const say = (text: string): void => io.err(`corium auto-upgrade: ${text}\n`);
-  const done = await carryOut(verb, io.signal, say);
-  if (!done.ok) say(formatError(done.error));
-  return done.ok ? 0 : 1;
+  const result = await runSubcommand(verb, io.signal, say);
+  if (!result.ok) say(formatError(result.error));
+  return result.ok ? 0 : 1;
 };
 
-async function carryOut(
+async function runSubcommand(
   verb: (typeof VERBS)[number],
   signal: AbortSignal,
   say: (text: string) => void,
@@ -56,7 +57,7 @@ async function carryOut(
     if (!booted.ok) return booted;
     if (verb === "grant") return await grantTurns({ ...ports, running: booted.value.release });
     await runTimer({ ...ports, running: booted.value.release, upgrades });
-    // With the API off, the journal is all there is to read.
+    // Log the postponement too, because the journal is the only place to read it if the API is disabled.
     const { postponed } = readRecord(ports.state);
     if (postponed !== undefined) say(`postponed: ${postponed.message}`);
     return ok(undefined);

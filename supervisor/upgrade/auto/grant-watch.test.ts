@@ -3,7 +3,7 @@ import { postRequest } from "../../../k0s/cluster/requests.ts";
 import { timerNode } from "../../../test/support/timer-node.ts";
 import { GRANT_UNIT, turnWatcher } from "./grant-watch.ts";
 
-test("an idle controller makes one request and starts nothing, until a worker asks", async () => {
+test("an idle controller makes one request per poll and starts the grant unit only when a worker asks", async () => {
   const { host } = timerNode("role: controller\n");
   const watch = turnWatcher({ host, say: () => undefined, mayHaveWorkers: () => true });
   await watch.round();
@@ -13,7 +13,7 @@ test("an idle controller makes one request and starts nothing, until a worker as
   expect(host.unitTable.get(GRANT_UNIT)?.activeState).toBe("active");
 });
 
-test("a node that can have no workers asks nothing", async () => {
+test("a node that cannot have workers makes no requests", async () => {
   const { host } = timerNode("role: single\n");
   await turnWatcher({ host, say: () => undefined, mayHaveWorkers: () => false }).round();
   expect(host.calls).toEqual([]);

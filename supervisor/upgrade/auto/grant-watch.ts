@@ -1,27 +1,27 @@
 /**
- * Has workers answered that ask for their turn to upgrade, whatever this controller's own document says of upgrades. While none
- * asks, that costs one request a minute and no process.
+ * Starts the grant service when a worker requests the upgrade lock, regardless of this controller's own upgrade
+ * settings. While no worker is asking, this costs one API request per minute and no process.
  */
 import { readAskers } from "../../../k0s/cluster/requests.ts";
 import { type Watcher, watcher, type WatchPorts } from "../../node/watch-loop.ts";
 
 export const GRANT_UNIT = "corium-upgrade-grant.service";
-/** Starts that unit in the place of this watch where the API is off. */
+/** The systemd timer that starts the grant service instead of this watch if the API is disabled. */
 export const GRANT_TIMER = "corium-upgrade-grant.timer";
 
 const POLL_MS = 60_000;
 
 export function turnWatcher(
-  watch: Pick<WatchPorts, "host" | "say"> & { readonly mayHaveWorkers: () => boolean },
+  ports: Pick<WatchPorts, "host" | "say"> & { readonly mayHaveWorkers: () => boolean },
 ): Watcher {
-  const { host, say } = watch;
+  const { host, say } = ports;
   const look = async (): Promise<void> => {
-    if (!watch.mayHaveWorkers()) return;
-    const askers = await readAskers(host);
-    // That k0s is down is told by its own check.
-    if (!askers.ok || askers.value.length === 0) return;
+    if (!ports.mayHaveWorkers()) return;
+    const requesters = await readAskers(host);
+    // Ignore a failed request here. A separate health check reports that k0s is down.
+    if (!requesters.ok || requesters.value.length === 0) return;
     const started = await host.systemd.start(GRANT_UNIT, { noBlock: true });
     if (!started.ok) say(started.error.message);
   };
-  return watcher(watch, { look, pollMs: POLL_MS, isSlow: true, failure: "the turns of workers could not be watched" });
+  return watcher(ports, { look, pollMs: POLL_MS, isSlow: true, failure: "the turns of workers could not be watched" });
 }

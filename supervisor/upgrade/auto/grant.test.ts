@@ -1,4 +1,4 @@
-/** Both sides of a worker's turn: its timer, and the controllers that answer. */
+/** Tests both sides of a worker's upgrade lock: the worker's timer and the controllers that respond. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { Listed } from "../../../lib/bundle/index-model.ts";
 import { readLease, takeLease } from "../../../k0s/cluster/lease.ts";
@@ -18,14 +18,17 @@ import { grantTurns } from "./grant.ts";
 import { runTimer } from "./run.ts";
 import { FINISH_UNIT, finishTurn } from "./turn.ts";
 
-/** For what hangs: a cut at every call takes seconds. */
+/** This timeout only catches hangs. Simulating a power loss at every call takes seconds. */
 setDefaultTimeout(120_000);
 
 const MINUTE_MS = 60_000;
 const NEWER_K0S = listed("1.1.0", { k0sVersion: "v1.36.4+k0s.0" });
-const NOTHING = { holder: undefined, cordoned: [], asking: [] };
+const NOTHING_HELD = { holder: undefined, cordoned: [], asking: [] };
 
-/** Three controllers whose documents say nothing of upgrades, and two workers. The controllers look each minute that a worker waits. */
+/**
+ * Creates two workers and three controllers without upgrade settings. The controllers poll once for each minute that a
+ * worker waits.
+ */
 function cluster(release: Listed = listed("1.1.0")) {
   const shared = fakeControllers();
   const { kube } = shared.cluster;
@@ -35,9 +38,9 @@ function cluster(release: Listed = listed("1.1.0")) {
   const world = {
     kube,
     n1,
-    /** Those that answer. */
+    /** The controllers that respond to requests. */
     controllers,
-    /** They run the release already. */
+    /** The controllers that already run the new release. */
     upgraded: new Set<TimerNode>(),
     onLook: (): unknown => undefined,
     async look(afterMs = 0): Promise<void> {
@@ -45,7 +48,9 @@ function cluster(release: Listed = listed("1.1.0")) {
       n1.host.setNow(nowMs);
       for (const one of world.controllers) {
         one.host.setNow(nowMs);
-        await grantTurns({ ...one.automatic, ...(world.upgraded.has(one) && { running: release }) }).catch(asCut(one));
+        await grantTurns({ ...one.automatic, ...(world.upgraded.has(one) && { running: release }) }).catch(
+          recoverFromPowerLoss(one),
+        );
       }
       await world.onLook();
     },
@@ -82,13 +87,13 @@ function cluster(release: Listed = listed("1.1.0")) {
   return Object.assign(world, { w1: worker("w1"), w2: worker("w2") });
 }
 
-/** Power comes back, and what was running has no owner. */
-const asCut = (node: TimerNode) => (thrown: unknown) => {
+/** Boots the node again after a simulated power loss, leaving its running operation abandoned. */
+const recoverFromPowerLoss = (node: TimerNode) => (thrown: unknown) => {
   if (!(thrown instanceof MachineDied)) throw thrown;
   node.host.boot();
   const { operations } = node.state;
-  const cut = operations.running()?.id;
-  operations.abandoned = () => operations.list().filter(({ id, phase }) => id === cut && phase === "running");
+  const interruptedId = operations.running()?.id;
+  operations.abandoned = () => operations.list().filter(({ id, phase }) => id === interruptedId && phase === "running");
 };
 
 async function endTrial(world: ReturnType<typeof cluster>, worker: TimerNode): Promise<void> {
@@ -98,7 +103,7 @@ async function endTrial(world: ReturnType<typeof cluster>, worker: TimerNode): P
 }
 
 describe("a worker", () => {
-  test("is drained by a controller, which holds the Lease through its trial and gives all back after it", async () => {
+  test("is drained by a controller, which holds the Lease during its trial boot and then releases it and uncordons", async () => {
     const world = cluster();
     await runTimer(world.w1.automatic);
     expect(world.w1.slots.target?.state).toBe("trial");
@@ -106,13 +111,13 @@ describe("a worker", () => {
     expect(world.w1.host.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
     await world.look(20 * MINUTE_MS);
     expect(await world.held()).toEqual({ holder: "the timer of w1 (through n1)", cordoned: ["w1"], asking: ["w1"] });
-    // Any controller ends it.
+    // Any controller can release the lock, not only the one that granted it.
     world.controllers = world.controllers.slice(1);
     await endTrial(world, world.w1);
-    expect(await world.held()).toEqual(NOTHING);
+    expect(await world.held()).toEqual(NOTHING_HELD);
   });
 
-  test("waits for another one's trial", async () => {
+  test("waits for another worker's trial boot", async () => {
     const world = cluster();
     await runTimer(world.w1.automatic);
     world.onLook = async () => {
@@ -128,22 +133,22 @@ describe("a worker", () => {
     expect([world.w2.slots.target?.state, (await world.held()).cordoned]).toEqual(["trial", ["w2"]]);
   });
 
-  test("is uncordoned when a budget refuses, and says why all night", async () => {
+  test("is uncordoned and reports the reason when a PodDisruptionBudget blocks the drain", async () => {
     const world = cluster();
     world.kube.budgets = [{ namespace: "shop", name: "web", selector: { matchLabels: { app: "web" } }, allowed: 0 }];
     await runTimer(world.w1.automatic);
-    expect([world.w1.slots.trial, await world.held()]).toEqual([undefined, NOTHING]);
+    expect([world.w1.slots.trial, await world.held()]).toEqual([undefined, NOTHING_HELD]);
     expect(world.w1.report()?.postponed?.reason).toBe("drain");
     expect(world.w1.events("upgrade-postponed")).toEqual([expect.stringContaining("budget shop/web")]);
   });
 
-  test("that somebody else has cordoned stays so", async () => {
+  test("stays cordoned if someone else had cordoned it", async () => {
     const world = cluster();
     world.kube.nodes.set("w1", { isReady: true, unschedulable: true, annotations: {} });
     await runTimer(world.w1.automatic);
     expect(world.w1.slots.target?.state).toBe("trial");
     await endTrial(world, world.w1);
-    expect(await world.held()).toEqual({ ...NOTHING, cordoned: ["w1"] });
+    expect(await world.held()).toEqual({ ...NOTHING_HELD, cordoned: ["w1"] });
   });
 
   test.each<[string, (world: ReturnType<typeof cluster>) => unknown, string, string]>([
@@ -162,15 +167,15 @@ describe("a worker", () => {
       "not Ready",
     ],
     ["an operator upgrades", ({ n1 }) => takeLease(n1.host, "operator ann", 86_400), "lease", "operator ann"],
-  ])("stays as it is when %s", async (_, arrange, reason, said) => {
+  ])("is not drained or upgraded when %s", async (_, arrange, reason, expectedMessage) => {
     const world = cluster();
     await arrange(world);
     await runTimer(world.w1.automatic);
     expect([world.w1.slots.trial, world.kube.drains]).toEqual([undefined, 0]);
-    expect(world.w1.report()?.postponed).toMatchObject({ reason, message: expect.stringContaining(said) });
+    expect(world.w1.report()?.postponed).toMatchObject({ reason, message: expect.stringContaining(expectedMessage) });
   });
 
-  test("gets no turn when the Lease has gone to somebody else during its drain", async () => {
+  test("does not upgrade if someone else took the Lease during its drain", async () => {
     const world = cluster();
     const { cluster: shared } = world.n1;
     world.kube.onDrain = () =>
@@ -178,16 +183,16 @@ describe("a worker", () => {
     await runTimer(world.w1.automatic);
     expect(world.w1.slots.trial).toBeUndefined();
     await world.look(86_400_000);
-    expect(await world.held()).toEqual(NOTHING);
+    expect(await world.held()).toEqual(NOTHING_HELD);
   });
 
-  test("does not try what has failed on another worker, which holds no controller back", async () => {
+  test("skips a release that failed on another worker, which does not block controllers", async () => {
     const world = cluster();
     await runTimer(world.w1.automatic);
     failTrial(world.w1);
     await endTrial(world, world.w1);
     await runTimer(world.w2.automatic);
-    expect([world.w2.slots.trial, await world.held()]).toEqual([undefined, NOTHING]);
+    expect([world.w2.slots.trial, await world.held()]).toEqual([undefined, NOTHING_HELD]);
     expect(world.w2.report()?.postponed).toMatchObject({
       reason: "failed-elsewhere",
       message: expect.stringContaining("on w1"),
@@ -199,8 +204,8 @@ describe("a worker", () => {
   });
 });
 
-describe("a newer k0s is for a worker", () => {
-  test("when every controller has it", async () => {
+describe("a worker upgrades to a newer k0s", () => {
+  test("when every controller runs it", async () => {
     const world = cluster(NEWER_K0S);
     world.upgraded = new Set(world.controllers);
     await runTimer(world.w1.automatic);
@@ -210,28 +215,28 @@ describe("a newer k0s is for a worker", () => {
   test.each([
     ["has the older one", 3, "the controller n3 runs v1.36.3+k0s.2"],
     ["does not answer", 2, "only n1, n2"],
-  ])("not when one %s", async (_, answering, said) => {
+  ])("but not when one controller %s", async (_, responding, expectedMessage) => {
     const world = cluster(NEWER_K0S);
     world.upgraded = new Set(world.controllers.slice(0, 2));
-    world.controllers = world.controllers.slice(0, answering);
+    world.controllers = world.controllers.slice(0, responding);
     await runTimer(world.w1.automatic);
     expect([world.w1.slots.trial, world.kube.drains]).toEqual([undefined, 0]);
     expect(world.w1.report()?.postponed).toMatchObject({
       reason: "controllers",
-      message: expect.stringContaining(said),
+      message: expect.stringContaining(expectedMessage),
     });
   });
 });
 
-describe("the limits of a turn", () => {
-  test("a worker that never returns is uncordoned, and holds nobody up for an hour", async () => {
+describe("the limits of a worker's upgrade lock", () => {
+  test("a worker that never returns is uncordoned and its lock is released within an hour", async () => {
     const world = cluster();
     await runTimer(world.w1.automatic);
     await world.look(50 * MINUTE_MS);
-    expect(await world.held()).toEqual(NOTHING);
+    expect(await world.held()).toEqual(NOTHING_HELD);
   });
 
-  test("one that asks anew every minute leaves the Lease free for ten minutes of each hour", async () => {
+  test("a worker that asks again every minute leaves the Lease free for ten minutes of each hour", async () => {
     const world = cluster();
     let free = 0;
     for (let minute = 0; minute < 180; minute += 1) {
@@ -245,18 +250,21 @@ describe("the limits of a turn", () => {
     expect(world.kube.drains).toBeGreaterThan(0);
   });
 
-  test.each(["", "{", '{"id":1}', '{"id":"1","version":"latest"}'])("the request %j is none", async (text) => {
-    const world = cluster();
-    const [labels, annotations] = [{ "corium/upgrade-turn": "asked" }, { "corium/upgrade-request": text }];
-    world.kube.nodes.set("w1", { isReady: true, labels, annotations });
-    await world.look();
-    expect([world.n1.cluster.lease, await world.held()]).toEqual([undefined, NOTHING]);
-  });
+  test.each(["", "{", '{"id":1}', '{"id":"1","version":"latest"}'])(
+    "the invalid request %j is ignored",
+    async (text) => {
+      const world = cluster();
+      const [labels, annotations] = [{ "corium/upgrade-turn": "asked" }, { "corium/upgrade-request": text }];
+      world.kube.nodes.set("w1", { isReady: true, labels, annotations });
+      await world.look();
+      expect([world.n1.cluster.lease, await world.held()]).toEqual([undefined, NOTHING_HELD]);
+    },
+  );
 });
 
-describe("after a power cut at any call, neither cordon nor Lease is left", () => {
-  async function everyCut(
-    whose: "w1" | "n1",
+describe("no cordon or Lease is left after a power loss at any call", () => {
+  async function forEveryPowerLoss(
+    nodeName: "w1" | "n1",
     check: (world: ReturnType<typeof cluster>, where: string) => Promise<void>,
     isGone = false,
   ): Promise<void> {
@@ -265,16 +273,16 @@ describe("after a power cut at any call, neither cordon nor Lease is left", () =
         await runTimer(world.w1.automatic);
         await endTrial(world, world.w1);
       };
-      await night().catch(asCut(world.w1));
+      await night().catch(recoverFromPowerLoss(world.w1));
       await endTrial(world, world.w1);
     };
-    const whole = cluster();
-    await run(whole);
+    const reference = cluster();
+    await run(reference);
     for (const when of ["before", "after"] as const) {
-      for (let count = 1; count < whole[whose].host.calls.length - 1; count += 1) {
-        if (whole[whose].host.calls[count - 1]?.startsWith("files.readText") === true) continue;
+      for (let count = 1; count < reference[nodeName].host.calls.length - 1; count += 1) {
+        if (reference[nodeName].host.calls[count - 1]?.startsWith("files.readText") === true) continue;
         const world = cluster();
-        const { host } = world[whose];
+        const { host } = world[nodeName];
         host.dieAt(count, when);
         const boot = host.boot.bind(host);
         host.boot = () => {
@@ -287,12 +295,12 @@ describe("after a power cut at any call, neither cordon nor Lease is left", () =
     }
   }
   const isClean = async (world: ReturnType<typeof cluster>, where: string): Promise<void> =>
-    expect([where, await world.held()]).toEqual([where, NOTHING]);
+    expect([where, await world.held()]).toEqual([where, NOTHING_HELD]);
 
-  test("of the worker", () => everyCut("w1", isClean));
+  test("on the worker", () => forEveryPowerLoss("w1", isClean));
 
-  test("of the controller, and the worker has had its trial", () =>
-    everyCut("n1", async (world, where) => {
+  test("on the controller, and the worker still gets its trial boot", () =>
+    forEveryPowerLoss("n1", async (world, where) => {
       await isClean(world, where);
       expect([where, world.w1.slots.target?.state, world.n1.state.operations.running()]).toEqual([
         where,
@@ -301,10 +309,10 @@ describe("after a power cut at any call, neither cordon nor Lease is left", () =
       ]);
     }));
 
-  test("of a controller that never returns", () => everyCut("n1", isClean, true));
+  test("on a controller that never returns", () => forEveryPowerLoss("n1", isClean, true));
 });
 
-test("a single node with its API off does not start the program every two minutes for ever", async () => {
+test("a single node stops the grant timer instead of running it every two minutes", async () => {
   const { automatic, host } = timerNode("role: single\n", []);
   await grantTurns(automatic);
   expect(host.calls).toContain(`systemd.stop ${GRANT_TIMER}`);

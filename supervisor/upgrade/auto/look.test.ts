@@ -1,4 +1,6 @@
-/** A folder that `./dev publish` has signed, served over real HTTPS on the loopback. */
+/**
+ * Tests fetching the release index from a directory signed by `./dev publish` and served over real HTTPS on loopback.
+ */
 import { afterAll, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,9 +20,9 @@ import { lookAtSource } from "./look.ts";
 import { keptIndex } from "./records.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
-const folder = mkdtempSync(join(tmpdir(), "corium-index-"));
-const INDEX = join(folder, "index.json");
-const [ours, stranger] = [await mintSigner(), await mintSigner()];
+const directory = mkdtempSync(join(tmpdir(), "corium-index-"));
+const INDEX = join(directory, "index.json");
+const [trustedSigner, untrustedSigner] = [await mintSigner(), await mintSigner()];
 const site = await mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
 const server = Bun.serve({
   port: 0,
@@ -35,26 +37,29 @@ const origin = `https://localhost:${server.port}`;
 const SOURCE = `${origin}/corium`;
 
 for (const { file, ...release } of ["0.9.0", "1.1.0"].map((version) => listed(version))) {
-  writeFileSync(join(folder, file), "");
-  writeFileSync(join(folder, `${file}.json`), JSON.stringify(release));
+  writeFileSync(join(directory, file), "");
+  writeFileSync(join(directory, `${file}.json`), JSON.stringify(release));
 }
 
-function sign(atMs = NOW_MS, { privateKey, certificate } = ours): void {
-  const [key, cert] = [join(folder, "key.pem"), join(folder, "cert.pem")];
+function sign(atMs = NOW_MS, { privateKey, certificate } = trustedSigner): void {
+  const [key, cert] = [join(directory, "key.pem"), join(directory, "cert.pem")];
   writeFileSync(key, privateKey);
   writeFileSync(cert, certificate);
-  publish([folder, "--signing-key", key, "--signing-cert", cert], atMs);
+  publish([directory, "--signing-key", key, "--signing-cert", cert], atMs);
 }
 const edit = (change: (text: string) => string): void => writeFileSync(INDEX, change(readFileSync(INDEX, "utf8")));
 
 beforeEach(() => sign());
 afterAll(async () => {
   await server.stop(true);
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function open() {
-  const files = { [KEYRING_FILE]: `${site.certificate}\n${ours.certificate}`, [SITE_AUTHORITY]: site.certificate };
+  const files = {
+    [KEYRING_FILE]: `${site.certificate}\n${trustedSigner.certificate}`,
+    [SITE_AUTHORITY]: site.certificate,
+  };
   const node = { host: fakeHost({ files, http: realHttp, nowMs: NOW_MS }), state: memoryState() };
   const look = async (source = SOURCE): Promise<string> => {
     const index = await lookAtSource(node, source, listed("1.0.0"));
@@ -65,7 +70,7 @@ function open() {
   return { ...node, look };
 }
 
-test("the newer releases of a good index are kept, with or without a slash after the source", async () => {
+test("stores the newer releases of a valid index, with or without a trailing slash in the source URL", async () => {
   const { look, state } = open();
   expect(await look()).toBe("corium-1.1.0-amd64.raucb");
   expect(await look(`${SOURCE}/`)).toBe("corium-1.1.0-amd64.raucb");
@@ -75,35 +80,35 @@ test("the newer releases of a good index are kept, with or without a slash after
 test.each<[string, () => void, RegExp]>([
   ["unsigned", () => edit((text) => text.replace(/"signature": ".*"/, '"signature": ""')), /^index: .*no signed index/],
   ["no JSON", () => edit(() => "<html>"), /^index: .*no signed index/],
-  ["signed by a stranger", () => sign(NOW_MS, stranger), /^index: .*does not trust/],
+  ["signed by a stranger", () => sign(NOW_MS, untrustedSigner), /^index: .*does not trust/],
   ["given a later end", () => edit((text) => text.replace("2026-07-01", "2036-07-01")), /^index: .*it was changed/],
   ["expired", () => sign(NOW_MS - 30 * DAY_MS), /^index: .*it ended at 2026-06-01/],
   ["older than the last", () => sign(NOW_MS - 1), /^index: .*this node has seen one of 2026-06-01/],
   ["from the future", () => sign(NOW_MS + 2 * DAY_MS), /^index: .*yet to come/],
   ["too large", () => edit((text) => text.padEnd(MAX_INDEX_BYTES + 1)), /^source: .*larger than 1048576 bytes/],
-])("an index that is %s is refused, and the last good one stays", async (_, spoil, said) => {
+])("refuses an index that is %s and keeps the last valid one", async (_, corrupt, expectedError) => {
   const { look, state } = open();
   await look();
   const before = keptIndex(state, SOURCE);
-  spoil();
-  expect(await look()).toMatch(said);
+  corrupt();
+  expect(await look()).toMatch(expectedError);
   expect(keptIndex(state, SOURCE)).toEqual(before);
 });
 
-test("a clock that went back revives no index", async () => {
+test("does not accept an expired index after the clock was set back", async () => {
   const { look, state } = open();
   state.meta.raiseTimeFloor(NOW_MS + 31 * DAY_MS);
   expect(await look()).toContain("it ended");
 });
 
-test("another source has its own series of indexes", async () => {
+test("compares index issue dates separately for each source", async () => {
   const { look } = open();
   await look();
   sign(NOW_MS - DAY_MS);
   expect(await look(`${origin}/mirror`)).toBe("corium-1.1.0-amd64.raucb");
 });
 
-test("a folder without an index, and a server that the site's CA does not vouch for, are said", async () => {
+test("reports a missing index and a server that the site CA does not trust", async () => {
   const { look, host } = open();
   expect(await look(`${origin}/nothing`)).toMatch(/^source: .*\/nothing\/index.json answers 404/);
   host.drop(SITE_AUTHORITY);

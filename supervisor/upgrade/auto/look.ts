@@ -1,4 +1,4 @@
-/** A look at the source: its index is fetched, checked and kept. */
+/** Fetches the release index from the upgrade source, verifies it and caches it. */
 import { INDEX_FILE, type KeptIndex, MAX_INDEX_BYTES, urlIn } from "../../../lib/bundle/index-model.ts";
 import { newerReleases } from "../../../lib/bundle/index-select.ts";
 import { openIndex } from "../../../lib/bundle/index-signature.ts";
@@ -12,7 +12,10 @@ import { readOutbound } from "../../../provision/outbound/read.ts";
 
 const TIMEOUT_MS = 120_000;
 
-/** `error.code` is `source` when no index came, and `index` when it is refused; the last good one stays kept then. */
+/**
+ * `error.code` is `source` if the index could not be fetched and `index` if it was rejected. In both cases the last
+ * valid index stays cached.
+ */
 export async function lookAtSource(
   { host, state }: { readonly host: Host; readonly state: Pick<State, "meta"> },
   source: string,
@@ -24,21 +27,21 @@ export async function lookAtSource(
   if (!keyring.ok) return refuse(keyring.error);
   const text = await fetchText(host, url);
   if (!text.ok) return fail("source", "the index of releases can't be had", { cause: text.error });
-  // A clock that went back must not revive an index that has ended.
+  // Use the time floor so that setting the clock back cannot make an expired index valid again.
   const nowMs = Math.max(host.clock.nowMs(), state.meta.timeFloorMs());
   const lastIssuedAt = keptIndex(state, source)?.issuedAt;
   const index = openIndex(text.value, { keyring: keyring.value, nowMs, lastIssuedAt });
   if (!index.ok) return refuse(index.error);
   const releases = newerReleases(index.value.releases, running);
-  const kept = { ...index.value, releases, source: url, fetchedAt: new Date(host.clock.nowMs()).toISOString() };
-  keepIndex(state, kept);
-  return ok(kept);
+  const cached = { ...index.value, releases, source: url, fetchedAt: new Date(host.clock.nowMs()).toISOString() };
+  keepIndex(state, cached);
+  return ok(cached);
 }
 
 async function fetchText(host: Host, url: string): Promise<Result<string, AppError>> {
   const outbound = await readOutbound(host);
-  const answer = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_INDEX_BYTES, ...outbound });
-  if (!answer.ok) return answer;
-  const { status, body } = answer.value;
+  const response = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_INDEX_BYTES, ...outbound });
+  if (!response.ok) return response;
+  const { status, body } = response.value;
   return status === 200 ? ok(new TextDecoder().decode(body)) : fail("status", `${url} answers ${status}`);
 }

@@ -21,7 +21,7 @@ export interface Automatic extends TimerPorts {
   readonly upgrades: Pick<UpgradeService, "status" | "stage" | "apply">;
 }
 
-/** The timer's operations are the document's. */
+/** Operations that the upgrade timer starts are attributed to the document, which configured the timer. */
 export const TIMER: Requester = { kind: "document" };
 
 export interface Obstacle {

@@ -1,6 +1,7 @@
 /**
- * What a controller does next for the workers that have asked. All of it follows from their Nodes and the Lease, so any controller
- * goes on after a cut. A worker can write what it likes on its Node: the limits of its turn rest on the Lease alone.
+ * Chooses a controller's next step for the workers that requested the upgrade lock. Every decision is derived from the
+ * workers' Nodes and the Lease, so any controller can continue after an interruption. A worker can write anything to
+ * its own Node, so the limits on its lock depend only on the Lease.
  */
 import { compareK0s } from "../../../lib/bundle/index-select.ts";
 import type {
@@ -16,19 +17,22 @@ import { FOR_UPGRADE } from "../../../k0s/nodes/parse.ts";
 import { type AppError, appError, inOneLine } from "../../../lib/core/app-error.ts";
 
 const MINUTE_MS = 60_000;
-/** How long the Lease is taken for a worker. It is never renewed. */
+/** How long a worker's upgrade Lease lasts. The Lease is never renewed. */
 export const TURN_MS = 50 * MINUTE_MS;
-/** What must be left of it for a drain, a slow server's boot, the trial and the boot back. */
-const NEEDED_MS = 40 * MINUTE_MS;
-/** No worker has two turns in a row within this time, so there is always a gap for the others. */
-const REST_MS = 60 * MINUTE_MS;
-/** A refusal goes into an annotation, and that of a drain names every pod that stays. */
+/** This much of the Lease must remain to cover a drain, a slow server's boot, the trial and a rollback boot. */
+const MIN_REMAINING_LEASE_MS = 40 * MINUTE_MS;
+/** A worker cannot get the lock twice in a row within this time, so other nodes always get a chance. */
+const COOLDOWN_MS = 60 * MINUTE_MS;
+/**
+ * Refusal messages are truncated because they are stored in an annotation, and a failed drain lists every remaining
+ * pod.
+ */
 const MESSAGE_LENGTH = 2000;
 
 export interface Outlook {
-  /** This controller. */
+  /** The controller that is making the decision. */
   readonly own: { readonly name: string; readonly k0sVersion: string; readonly isBusy: boolean };
-  /** How many the cluster has; Infinity where that is not known. */
+  /** The number of controllers in the cluster, or Infinity if it is unknown. */
   readonly controllers: number;
   readonly record: LeaseRecord;
   readonly nowMs: number;
@@ -41,10 +45,10 @@ export type GrantStep = { readonly node: Asker } & (
   | { readonly kind: "drain"; readonly holder: string; readonly request: TurnRequest }
 );
 
-const holderOf = (worker: string, controller: string): string => `the timer of ${worker} (through ${controller})`;
-const isTurnOf = (worker: string, holder = ""): boolean => holder.startsWith(`the timer of ${worker} (through `);
-const hasTurnsCordon = ({ name, cordonedBy }: Asker): boolean =>
-  isTurnOf(name, cordonedBy) && cordonedBy.endsWith(FOR_UPGRADE);
+const formatHolder = (worker: string, controller: string): string => `the timer of ${worker} (through ${controller})`;
+const isLockForWorker = (worker: string, holder = ""): boolean => holder.startsWith(`the timer of ${worker} (through `);
+const isCordonedForUpgrade = ({ name, cordonedBy }: Asker): boolean =>
+  isLockForWorker(name, cordonedBy) && cordonedBy.endsWith(FOR_UPGRADE);
 
 type Refused = Extract<TurnVerdict, { readonly state: "refused" }>;
 
@@ -54,7 +58,10 @@ export const refused = (reason: Refused["reason"], message: string): Refused => 
   message: message.slice(0, MESSAGE_LENGTH),
 });
 
-/** A worker's word holds other workers back, and no controller. */
+/**
+ * Returns an error if the release has failed its trial boot on another node. A failure reported by a worker blocks only
+ * other workers, not controllers.
+ */
 export function failedElsewhere(
   { failed }: LeaseRecord,
   role: NodeTrial["role"],
@@ -67,41 +74,48 @@ export function failedElsewhere(
   });
 }
 
-/** What earlier turns have left is cleared before a new one begins, since that drains into those nodes. */
-export function nextStep(askers: readonly Asker[], outlook: Outlook): GrantStep | undefined {
-  const { lease } = outlook.record;
-  const steps = askers.flatMap(
+/**
+ * Cleanup after earlier upgrades comes before granting a new lock, because the next drain moves pods onto those nodes.
+ */
+export function nextStep(requesters: readonly Asker[], context: Outlook): GrantStep | undefined {
+  const { lease } = context.record;
+  const steps = requesters.flatMap(
     (node) =>
-      (lease !== undefined && isTurnOf(node.name, lease.holder)
-        ? duringTurn(node, lease, outlook)
-        : outsideTurn(node, outlook)) ?? [],
+      (lease !== undefined && isLockForWorker(node.name, lease.holder)
+        ? planWhileLocked(node, lease, context)
+        : planWhileUnlocked(node, context)) ?? [],
   );
   return steps.find(({ kind }) => kind !== "take" && kind !== "drain") ?? steps[0];
 }
 
-function duringTurn(node: Asker, { holder, untilMs }: UpgradeLease, outlook: Outlook): GrantStep | undefined {
-  const { own, nowMs } = outlook;
+function planWhileLocked(node: Asker, { holder, untilMs }: UpgradeLease, context: Outlook): GrantStep | undefined {
+  const { own, nowMs } = context;
   const { request, answer, failed } = node;
   if (answer?.state === "granted" && answer.id === request?.id) return undefined;
   if (answer?.state !== "granted" && answer?.state !== "refused") {
-    // The other controller may be draining, and its kubectl would cordon again what this one uncordons.
-    if (holder !== holderOf(node.name, own.name)) return undefined;
-    if (request !== undefined && untilMs - nowMs >= NEEDED_MS && isAgreed(node, request, outlook)) {
+    // Leave this to the controller that took the Lease. It may be draining, and its kubectl would cordon the node again
+    // after an uncordon here.
+    if (holder !== formatHolder(node.name, own.name)) return undefined;
+    if (
+      request !== undefined &&
+      untilMs - nowMs >= MIN_REMAINING_LEASE_MS &&
+      hasControllerApproval(node, request, context)
+    ) {
       return own.isBusy ? undefined : { kind: "drain", node, holder, request };
     }
   }
-  // The Lease last: the next node drains into this one.
-  if (hasTurnsCordon(node)) return { kind: "change", node, change: { isUncordoned: true } };
+  // Uncordon before releasing the Lease, because the next node's drain moves pods onto this one.
+  if (isCordonedForUpgrade(node)) return { kind: "change", node, change: { isUncordoned: true } };
   if (failed === undefined) return { kind: "release", node, holder };
   return { kind: "release", node, holder, failed: { role: "worker", node: node.name, version: failed } };
 }
 
-function outsideTurn(node: Asker, outlook: Outlook): GrantStep | undefined {
-  const { own, record } = outlook;
+function planWhileUnlocked(node: Asker, context: Outlook): GrantStep | undefined {
+  const { own, record } = context;
   const { request, answer } = node;
-  const change = (what: AskerChange): GrantStep => ({ kind: "change", node, change: what });
-  const isCordoned = hasTurnsCordon(node);
-  // Whoever holds the Lease may have taken the cordon over.
+  const change = (nodeChange: AskerChange): GrantStep => ({ kind: "change", node, change: nodeChange });
+  const isCordoned = isCordonedForUpgrade(node);
+  // Uncordon only if the Lease is free, because its current holder may have taken over the cordon.
   if (isCordoned && record.lease === undefined) return change({ isUncordoned: true });
   const settled = isCordoned ? {} : ({ isSettled: true } as const);
   const state = answer?.id === request?.id ? answer?.state : undefined;
@@ -110,11 +124,12 @@ function outsideTurn(node: Asker, outlook: Outlook): GrantStep | undefined {
   }
   const { id } = request;
   const refusal =
-    state === "draining" ? refused("controllers", "its drain was cut off") : objectionTo(node, request, outlook);
+    state === "draining" ? refused("controllers", "its drain was cut off") : findRefusal(node, request, context);
   if (refusal !== undefined) return change({ answer: { id, ...refusal }, ...settled });
-  // A controller in the midst of an operation may be on trial with its k0s, and could begin no drain.
+  // A controller with a running operation cannot start a drain, and its k0s version may still be on trial.
   if (own.isBusy) return undefined;
-  if (isAgreed(node, request, outlook)) return { kind: "take", node, holder: holderOf(node.name, own.name) };
+  if (hasControllerApproval(node, request, context))
+    return { kind: "take", node, holder: formatHolder(node.name, own.name) };
   const by = seenBy(node);
   return by.includes(own.name) ? undefined : change({ answer: { id, state: "seen", by: [...by, own.name] } });
 }
@@ -122,14 +137,17 @@ function outsideTurn(node: Asker, outlook: Outlook): GrantStep | undefined {
 const seenBy = ({ request, answer }: Asker): readonly string[] =>
   answer?.state === "seen" && answer.id === request?.id ? answer.by : [];
 
-/** A controller knows no k0s but its own, so for a newer one each has to speak for itself before the drain. */
-const isAgreed = (node: Asker, { id, newerK0s }: TurnRequest, { controllers }: Outlook): boolean =>
+/**
+ * A controller knows only its own k0s version, so every controller must confirm a newer k0s before the worker is
+ * drained.
+ */
+const hasControllerApproval = (node: Asker, { id, newerK0s }: TurnRequest, { controllers }: Outlook): boolean =>
   newerK0s === undefined ||
   seenBy(node).length >= controllers ||
   (node.answer?.state === "draining" && node.answer.id === id);
 
-function objectionTo(node: Asker, { version, newerK0s }: TurnRequest, outlook: Outlook): Refused | undefined {
-  const { own, record, nowMs } = outlook;
+function findRefusal(node: Asker, { version, newerK0s }: TurnRequest, context: Outlook): Refused | undefined {
+  const { own, record, nowMs } = context;
   const { lease, last } = record;
   const failed = failedElsewhere(record, "worker", version);
   if (failed !== undefined) return refused("failed-elsewhere", inOneLine(failed));
@@ -139,7 +157,7 @@ function objectionTo(node: Asker, { version, newerK0s }: TurnRequest, outlook: O
     return refused("controllers", `${newer}; a worker is never newer than its controllers`);
   }
   if (!node.isReady) return refused("cluster", `${node.name} is not Ready, and so can't be drained`);
-  if (last !== undefined && isTurnOf(node.name, last.holder) && nowMs < last.renewedMs + REST_MS) {
+  if (last !== undefined && isLockForWorker(node.name, last.holder) && nowMs < last.renewedMs + COOLDOWN_MS) {
     return refused("lease", `${node.name} had the last turn, less than an hour ago`);
   }
   return undefined;

@@ -1,4 +1,6 @@
-/** What automatic upgrades keep in the state database. `corium auto-upgrade` writes it, the API reads it. */
+/**
+ * Stores the state of automatic upgrades in the state database. `corium auto-upgrade` writes it and the API reads it.
+ */
 import { INDEX_FILE, type KeptIndex, parseKeptIndex, urlIn } from "../../../lib/bundle/index-model.ts";
 import type { Postponement } from "../../../api/automatic.ts";
 import { parseJson } from "../../../lib/core/json.ts";
@@ -7,11 +9,11 @@ import type { State } from "../../../state/open.ts";
 type Meta = Pick<State, "meta">;
 
 export interface AutomaticRecord {
-  /** How the last attempt ended, and which release it was about, if it got as far as choosing one. */
+  /** Why the last attempt was postponed, with the release's digest if one had been chosen. */
   readonly postponed?: (Postponement & { readonly code: string; readonly digest?: string }) | undefined;
-  /** The digests of what the timer has staged itself, and may therefore replace. */
+  /** The digests of releases that the timer staged itself and may therefore replace. */
   readonly staged?: readonly string[];
-  /** What has been an event already. */
+  /** The messages that were already emitted as events. */
   readonly told?: readonly string[];
 }
 
@@ -21,10 +23,10 @@ export function changeRecord(state: Meta, change: AutomaticRecord): void {
   state.meta.set("automatic", JSON.stringify({ ...readRecord(state), ...change }));
 }
 
-/** What another source said counts for nothing: its indexes are of another series. */
+/** Returns the cached index only if it came from this source, because each source has its own sequence of indexes. */
 export function keptIndex({ meta }: Meta, source: string): KeptIndex | undefined {
-  const kept = parseKeptIndex(meta.get("index"));
-  return kept?.source === urlIn(source, INDEX_FILE) ? kept : undefined;
+  const cached = parseKeptIndex(meta.get("index"));
+  return cached?.source === urlIn(source, INDEX_FILE) ? cached : undefined;
 }
 
 export const keepIndex = ({ meta }: Meta, index: KeptIndex): void => meta.set("index", JSON.stringify(index));

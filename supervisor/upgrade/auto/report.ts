@@ -1,4 +1,7 @@
-/** Automatic upgrades as the status shows them. The choice is made anew, since the node may have moved on since its look. */
+/**
+ * Builds the automatic upgrade part of the node status. The release is selected again, because the node may have been
+ * upgraded since the index was fetched.
+ */
 import { urlIn } from "../../../lib/bundle/index-model.ts";
 import { selectRelease, type Standing } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
@@ -15,7 +18,7 @@ export const NO_SOURCE: AppError = {
   hint: "set upgrades.source.url",
 };
 
-/** `standing` is undefined where the running release can't be read. */
+/** `standing` is undefined if the running release cannot be read. */
 export function reportAutomatic(
   state: Pick<State, "meta">,
   { upgrades }: Document,
@@ -26,8 +29,8 @@ export function reportAutomatic(
   const source = upgrades.source?.url;
   if (source === undefined) return { duty, postponed: { reason: "no-source", message: inOneLine(NO_SOURCE) } };
   const index = keptIndex(state, source);
-  const isGood = index !== undefined && standing !== undefined && Date.parse(index.expiresAt) > nowMs;
-  const { release, withheld } = isGood ? selectRelease(index.releases, standing) : {};
+  const isUsable = index !== undefined && standing !== undefined && Date.parse(index.expiresAt) > nowMs;
+  const { release, withheld } = isUsable ? selectRelease(index.releases, standing) : {};
   const available = release && { ...answerOf(release), url: urlIn(source, release.file) };
   const postponed = lastPostponement(state, duty === "look" ? undefined : release?.digest, nowMs);
   return {
@@ -39,15 +42,18 @@ export function reportAutomatic(
   };
 }
 
-/** Undefined where it was about something that is over: a release that is no longer `wanted`, a source that was missing. */
+/**
+ * Returns undefined if the postponement no longer applies, because it was about a different release or about a source
+ * that was missing.
+ */
 function lastPostponement(
   state: Pick<State, "meta">,
-  wanted: string | undefined,
+  wantedDigest: string | undefined,
   nowMs: number,
 ): AutomaticAnswer["postponed"] {
   const { postponed } = readRecord(state);
   if (postponed === undefined || postponed.reason === "no-source") return undefined;
   const { reason, message, since, retryAt, digest } = postponed;
-  if (digest !== undefined && digest !== wanted) return undefined;
+  if (digest !== undefined && digest !== wantedDigest) return undefined;
   return { reason, message, since, ...(retryAt !== undefined && Date.parse(retryAt) > nowMs ? { retryAt } : {}) };
 }

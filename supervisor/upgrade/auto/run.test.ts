@@ -10,8 +10,8 @@ const APPLY = documentWith("automatic: apply");
 const DOWNLOAD = documentWith("automatic: download");
 const urlOf = (version: string): string => `${SOURCE}/corium-${version}-amd64.raucb`;
 
-describe("the timer goes as far as the document says", () => {
-  test("download stages the newest release once, and starts nothing", async () => {
+describe("the upgrade timer does only what the document allows", () => {
+  test("with download, stages the newest release once and does not start it", async () => {
     const node = timerNode(DOWNLOAD, [listed("1.1.0"), listed("1.2.0"), listed("0.9.0")]);
     await runTimer(node.automatic);
     await runTimer(node.automatic);
@@ -21,21 +21,21 @@ describe("the timer goes as far as the document says", () => {
     expect(node.report()?.postponed).toBeUndefined();
   });
 
-  test("apply starts it, and a node alone asks Kubernetes nothing", async () => {
+  test("with apply, starts the release, and a single node does not contact Kubernetes", async () => {
     const node = timerNode(APPLY);
     await runTimer(node.automatic);
     expect(node.slots.target).toMatchObject({ version: "1.1.0", state: "trial" });
     expect(node.host.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
   });
 
-  test("external says what it would take, even beside apply", async () => {
+  test("with mode external, only reports the available release, even if automatic is apply", async () => {
     const node = timerNode(documentWith("mode: external, automatic: apply"));
     await runTimer(node.automatic);
     expect(node.state.operations.list()).toEqual([]);
     expect(node.report()).toMatchObject({ duty: "look", available: { version: "1.1.0", url: urlOf("1.1.0") } });
   });
 
-  test("without a source the network is not asked, and that is said once", async () => {
+  test("without a source, makes no network request and reports that once", async () => {
     const node = timerNode("role: single\nupgrades: {automatic: apply}\n");
     expect(node.report()?.postponed?.reason).toBe("no-source");
     await runTimer(node.automatic);
@@ -46,13 +46,13 @@ describe("the timer goes as far as the document says", () => {
     expect(node.report()).toEqual({ duty: "apply" });
   });
 
-  test("started by hand for a document without a timer, it does nothing", async () => {
+  test("does nothing when started manually for a document without automatic upgrades", async () => {
     const node = timerNode(documentWith("automatic: none"));
     await runTimer(node.automatic);
     expect([node.host.calls, node.report()]).toEqual([[], undefined]);
   });
 
-  test("a release that needs consent is named, and not taken", async () => {
+  test("reports a release that needs consent without staging it", async () => {
     const node = timerNode(APPLY, [listed("2.0.0", { k0sVersion: "v1.37.0+k0s.0" })]);
     await runTimer(node.automatic);
     expect(node.slots.stagedUrls).toEqual([]);
@@ -61,8 +61,8 @@ describe("the timer goes as far as the document says", () => {
   });
 });
 
-describe("the other slot", () => {
-  test("what the timer has staged gives way to a newer release", async () => {
+describe("the inactive slot", () => {
+  test("replaces a release that the timer staged with a newer one", async () => {
     const node = timerNode(DOWNLOAD);
     await runTimer(node.automatic);
     node.publish([listed("1.2.0")]);
@@ -70,7 +70,7 @@ describe("the other slot", () => {
     expect(node.slots.target?.version).toBe("1.2.0");
   });
 
-  test("what somebody else has staged is neither replaced nor started", async () => {
+  test("neither replaces nor starts a release that someone else staged", async () => {
     const node = timerNode(APPLY);
     node.slots.target = { ...listed("1.0.5"), state: "staged" };
     await runTimer(node.automatic);
@@ -78,7 +78,7 @@ describe("the other slot", () => {
     expect(node.report()?.postponed?.reason).toBe("other-staged");
   });
 
-  test("another signed bundle under the listed name is not started, and gives way once the mirror is mended", async () => {
+  test("does not start a signed bundle that differs from the index, and replaces it once the mirror is fixed", async () => {
     const node = timerNode(APPLY);
     node.slots.bundles.set(urlOf("1.1.0"), listed("1.0.5"));
     await runTimer(node.automatic);
@@ -93,9 +93,9 @@ describe("the other slot", () => {
 describe("after a long download", () => {
   test.each<[string, (node: ReturnType<typeof timerNode>) => unknown, string | undefined]>([
     ["a release that was withdrawn", (node) => node.publish([]), undefined],
-    ["a document that says download by now", (node) => recordBaseline(node.state, DOWNLOAD), undefined],
-    ["the end of the night", (node) => node.host.clock.sleep(WINDOW_MS + 1), "late"],
-  ])("%s starts nothing", async (_, meanwhile, reason) => {
+    ["a document that changed to download", (node) => recordBaseline(node.state, DOWNLOAD), undefined],
+    ["the end of the upgrade window", (node) => node.host.clock.sleep(WINDOW_MS + 1), "late"],
+  ])("%s prevents the upgrade from starting", async (_, meanwhile, reason) => {
     const node = timerNode(APPLY);
     node.slots.onStage = () => meanwhile(node);
     await runTimer(node.automatic);
@@ -104,8 +104,8 @@ describe("after a long download", () => {
   });
 });
 
-describe("a postponement", () => {
-  test("is one event, is shown with its next try, and is gone when the obstacle is", async () => {
+describe("a postponed upgrade", () => {
+  test("emits one event, shows the next retry time and clears once the cause is gone", async () => {
     const node = timerNode(APPLY);
     const other = beginRun(node, "apply", { kind: "local" });
     const shown: unknown[] = [];
@@ -121,7 +121,7 @@ describe("a postponement", () => {
     expect(node.report()?.postponed).toBeUndefined();
   });
 
-  test("is tried for four hours, and then left to the next schedule", async () => {
+  test("is retried for four hours and then left for the next scheduled run", async () => {
     const node = timerNode(APPLY);
     node.slots.bundles.clear();
     await runTimer(node.automatic);
@@ -132,11 +132,11 @@ describe("a postponement", () => {
       since: "2026-01-01T00:00:00.000Z",
     });
     expect(node.events("upgrade-postponed")).toHaveLength(1);
-    // Somebody has upgraded it by hand.
+    // Simulate a manual upgrade to that release.
     expect(node.report(listed("1.1.0"))).toEqual({ duty: "apply", index: expect.any(Object) });
   });
 
-  test("ends with an apply that takes the timer away", async () => {
+  test("stops retrying after an apply disables automatic upgrades", async () => {
     const node = timerNode(APPLY);
     node.slots.bundles.clear();
     whenWaiting(node, () => recordBaseline(node.state, "role: single\n"));
@@ -144,7 +144,7 @@ describe("a postponement", () => {
     expect(node.slots.stagedUrls).toHaveLength(1);
   });
 
-  test("for an index that is refused takes nothing from the last good one either", async () => {
+  test("does not fall back to the cached index when a new index is rejected", async () => {
     const node = timerNode(documentWith("mode: external"));
     await runTimer(node.automatic);
     recordBaseline(node.state, APPLY);
@@ -165,10 +165,13 @@ test.each([
   ["drain", "document", "failed"],
   ["drain", "local", "running"],
   ["render", "document", "running"],
-] as const)("when the timer's process is killed, a %s of the %s without an owner is %s", async (kind, by, phase) => {
-  const node = timerNode(APPLY);
-  beginRun(node, kind, { kind: by });
-  const operations = { ...node.state.operations, abandoned: () => node.state.operations.list() };
-  await afterTimer({ ...node.automatic, state: { ...node.state, operations } });
-  expect(node.state.operations.list()).toMatchObject([{ phase }]);
-});
+] as const)(
+  "after the timer's process is killed, an abandoned %s operation with requester %s is %s",
+  async (kind, by, phase) => {
+    const node = timerNode(APPLY);
+    beginRun(node, kind, { kind: by });
+    const operations = { ...node.state.operations, abandoned: () => node.state.operations.list() };
+    await afterTimer({ ...node.automatic, state: { ...node.state, operations } });
+    expect(node.state.operations.list()).toMatchObject([{ phase }]);
+  },
+);

@@ -1,4 +1,7 @@
-/** One run of the upgrade timer: attempts until one gets through, or the hours after the schedule are over. */
+/**
+ * Implements one run of the upgrade timer. It retries until an attempt succeeds or the window after the scheduled time
+ * has passed.
+ */
 import { upgradeDutyOf } from "../../../config/upgrade-duty.ts";
 import type { PostponedFor } from "../../../api/automatic.ts";
 import { closeCutOff } from "../../../state/runner.ts";
@@ -10,10 +13,16 @@ import { tellPostponed } from "./tell.ts";
 import { handOverTurn } from "./turn.ts";
 
 const MINUTE_MS = 60_000;
-/** Who schedules Sunday at four does not expect a restart on Monday at noon. */
+/**
+ * How long after the scheduled time an upgrade may still reboot the node. An operator who schedules Sunday at 04:00
+ * does not expect a reboot on Monday at noon.
+ */
 export const WINDOW_MS = 240 * MINUTE_MS;
 
-/** Soon where something passes by itself and a try costs little; undefined where no try before the next schedule can help. */
+/**
+ * The retry delay for each reason. It is short if the cause clears by itself and retrying is cheap, and undefined if no
+ * retry can help before the next scheduled run.
+ */
 const RETRY_MINUTES: Readonly<Record<PostponedFor, number | undefined>> = {
   busy: 2,
   lease: 2,
@@ -30,31 +39,34 @@ const RETRY_MINUTES: Readonly<Record<PostponedFor, number | undefined>> = {
   late: undefined,
 };
 
-/** The document is read before each attempt: an apply that takes the timer away ends the run. */
-export async function runTimer(automatic: Automatic): Promise<void> {
-  const { host, state, signal } = automatic;
-  const readKnown = documentReader(state);
-  const untilMs = host.clock.monotonicMs() + WINDOW_MS;
+/** Reads the document before each attempt, so an apply that disables automatic upgrades ends the run. */
+export async function runTimer(ports: Automatic): Promise<void> {
+  const { host, state, signal } = ports;
+  const readDocument = documentReader(state);
+  const windowEndMs = host.clock.monotonicMs() + WINDOW_MS;
   while (!signal.aborted) {
-    const [baseline, document] = [state.baseline.get(), readKnown()?.document];
+    const [baseline, document] = [state.baseline.get(), readDocument()?.document];
     if (baseline === undefined || document === undefined || upgradeDutyOf(document.upgrades) === undefined) return;
-    const isLate = host.clock.monotonicMs() > untilMs;
-    const { outcome, release } = await attempt(automatic, { document, hostname: baseline.hostname, isLate });
+    const isLate = host.clock.monotonicMs() > windowEndMs;
+    const { outcome, release } = await attempt(ports, { document, hostname: baseline.hostname, isLate });
     if (outcome.ok) {
       if (outcome.value === "staged") continue;
       return changeRecord(state, { postponed: undefined });
     }
     const minutes = RETRY_MINUTES[outcome.error.reason];
-    // Up to a minute more, so that the nodes of one schedule do not stay in step.
+    // Add up to a minute of jitter so that nodes with the same schedule do not retry in lockstep.
     const waitMs = minutes === undefined ? Infinity : (minutes + (host.random.bytes(1)[0] ?? 0) / 256) * MINUTE_MS;
-    const isLast = host.clock.monotonicMs() + waitMs > untilMs;
-    tellPostponed(automatic, outcome.error, { release, retryAtMs: isLast ? undefined : host.clock.nowMs() + waitMs });
+    const isLast = host.clock.monotonicMs() + waitMs > windowEndMs;
+    tellPostponed(ports, outcome.error, { release, retryAtMs: isLast ? undefined : host.clock.nowMs() + waitMs });
     if (isLast) return;
     await host.clock.sleep(waitMs, signal);
   }
 }
 
-/** After the timer's process has ended, however: what it left open would block every operation until the daemon starts anew. */
+/**
+ * Runs after the timer's process has exited for any reason. It closes the operations that process left open, which
+ * would otherwise block all others until the daemon restarts.
+ */
 export async function afterTimer(ports: TimerPorts): Promise<void> {
   closeCutOff(ports.state, ports.host.clock.nowMs(), {
     isResetting: false,

@@ -14,7 +14,7 @@ import {
 import { runTimer } from "./run.ts";
 import { FINISH_UNIT, finishTurn, turnFile } from "./turn.ts";
 
-const OURS = "the timer of n1";
+const OWN_HOLDER = "the timer of n1";
 
 function controller(): TimerNode {
   const node = timerNode(documentWith("automatic: apply", "controller+worker"));
@@ -22,14 +22,14 @@ function controller(): TimerNode {
   return node;
 }
 
-const heldOf = ({ cluster, host, automatic }: TimerNode) => ({
+const readHeldResources = ({ cluster, host, automatic }: TimerNode) => ({
   holder: cluster.lease?.["holderIdentity"] || undefined,
   isCordoned: cluster.kube.nodes.get("n1")?.unschedulable === true,
   hasFile: host.text(turnFile(automatic)) !== undefined,
 });
-const NOTHING = { holder: undefined, isCordoned: false, hasFile: false };
+const NOTHING_HELD = { holder: undefined, isCordoned: false, hasFile: false };
 
-/** The timer's run, with systemd carrying out the finishing unit between two attempts and afterwards. */
+/** Runs the timer and simulates systemd running the finish unit between attempts and at the end. */
 async function runWithUnit(node: TimerNode, meanwhile: (waits: number) => void = () => undefined): Promise<void> {
   const finish = async (): Promise<void> => {
     const unit = node.host.unitTable.get(FINISH_UNIT);
@@ -46,82 +46,82 @@ async function runWithUnit(node: TimerNode, meanwhile: (waits: number) => void =
 }
 
 describe("a controller", () => {
-  test("holds the Lease and is drained through its trial, and gives both back after it", async () => {
+  test("holds the Lease and stays drained during its trial boot, then releases both", async () => {
     const node = controller();
     await runTimer(node.automatic);
     expect(node.slots.target?.state).toBe("trial");
     expect(node.cluster.kube.pods.filter((pod) => pod.node === "n1")).toEqual([]);
     node.host.boot();
     const finishing = finishTurn(node.automatic);
-    for (let look = 0; look < 10; look += 1) await node.host.clock.sleep(0);
-    expect(heldOf(node)).toEqual({ holder: OURS, isCordoned: true, hasFile: true });
+    for (let poll = 0; poll < 10; poll += 1) await node.host.clock.sleep(0);
+    expect(readHeldResources(node)).toEqual({ holder: OWN_HOLDER, isCordoned: true, hasFile: true });
     node.slots.trial?.succeed();
     await finishing;
-    expect(heldOf(node)).toEqual(NOTHING);
+    expect(readHeldResources(node)).toEqual(NOTHING_HELD);
   });
 
-  test("waits while somebody else holds the Lease", async () => {
+  test("waits while someone else holds the Lease", async () => {
     const node = controller();
     await takeLease(node.host, "operator ann", 1800);
     const startedMs = node.host.clock.nowMs();
-    await runWithUnit(node, () => expect(heldOf(node)).toEqual({ ...NOTHING, holder: "operator ann" }));
+    await runWithUnit(node, () => expect(readHeldResources(node)).toEqual({ ...NOTHING_HELD, holder: "operator ann" }));
     expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("operator ann upgrades this cluster")]);
     expect(node.slots.target?.state).toBe("trial");
     expect(node.state.operations.running()?.createdAtMs).toBeGreaterThanOrEqual(startedMs + 1_800_000);
   });
 
-  test("stays while another one is down, without holding up the rest", async () => {
+  test("does not upgrade or keep the Lease while another controller is down", async () => {
     const node = controller();
     node.cluster.alive = ["n2"];
-    await runWithUnit(node, () => expect(heldOf(node)).toEqual(NOTHING));
-    expect([node.slots.trial, node.cluster.kube.drains, heldOf(node)]).toEqual([undefined, 0, NOTHING]);
+    await runWithUnit(node, () => expect(readHeldResources(node)).toEqual(NOTHING_HELD));
+    expect([node.slots.trial, node.cluster.kube.drains, readHeldResources(node)]).toEqual([undefined, 0, NOTHING_HELD]);
     expect(node.report()?.postponed?.reason).toBe("cluster");
     expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("no sign of life from n3")]);
   });
 
-  test("stays when another one dies during the drain", async () => {
+  test("does not upgrade if another controller dies during the drain", async () => {
     const node = controller();
     node.cluster.kube.onDrain = () => (node.cluster.alive = ["n3"]);
     await runWithUnit(node);
-    expect([node.slots.trial, heldOf(node)]).toEqual([undefined, NOTHING]);
+    expect([node.slots.trial, readHeldResources(node)]).toEqual([undefined, NOTHING_HELD]);
   });
 
-  test("does not start what somebody has staged after the choice", async () => {
+  test("does not start a release that someone staged after it chose one", async () => {
     const node = controller();
     node.cluster.kube.onDrain = () => (node.slots.target = { ...listed("1.0.5"), state: "staged" });
     await runWithUnit(node);
-    expect([node.slots.trial, heldOf(node)]).toEqual([undefined, NOTHING]);
+    expect([node.slots.trial, readHeldResources(node)]).toEqual([undefined, NOTHING_HELD]);
   });
 
-  test("whose timer is stopped during the drain does not restart", async () => {
+  test("does not reboot if its timer is stopped during the drain", async () => {
     const node = controller();
     const stopping = new AbortController();
     node.cluster.kube.onDrain = () => stopping.abort();
     await runTimer({ ...node.automatic, signal: stopping.signal });
     await finishTurn(node.automatic);
-    expect([node.slots.trial, heldOf(node)]).toEqual([undefined, NOTHING]);
+    expect([node.slots.trial, readHeldResources(node)]).toEqual([undefined, NOTHING_HELD]);
   });
 
-  test("is uncordoned when a budget refuses, and goes once that allows it", async () => {
+  test("is uncordoned when a PodDisruptionBudget blocks the drain, and upgrades once it allows it", async () => {
     const node = controller();
     const budget = { namespace: "shop", name: "web", selector: { matchLabels: { app: "web" } }, allowed: 0 };
     node.cluster.kube.budgets = [budget];
     await runWithUnit(node, () => {
-      expect(heldOf(node)).toEqual(NOTHING);
+      expect(readHeldResources(node)).toEqual(NOTHING_HELD);
       budget.allowed = 1;
     });
     expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("budget shop/web")]);
     expect(node.slots.target?.state).toBe("trial");
   });
 
-  test("is not drained for a trial that would be refused", async () => {
+  test("is not drained for a trial boot that would be refused", async () => {
     const node = controller();
     node.slots.refusal = "a disk is being replaced";
     await runWithUnit(node);
     expect([node.cluster.kube.drains, node.cluster.lease]).toEqual([0, undefined]);
   });
 
-  test("is not drained where no other node could take its pods", async () => {
+  test("is not drained if no other node could take its pods", async () => {
     const node = controller();
     for (const name of ["n2", "n3"]) node.cluster.kube.nodes.delete(name);
     await runTimer(node.automatic);
@@ -131,17 +131,17 @@ describe("a controller", () => {
   test.each([
     ["operator ann", true],
     ["operator ann, for an upgrade", false],
-  ])("that was cordoned by '%s' stays so: %p", async (by, isCordoned) => {
+  ])("that was cordoned by '%s' stays cordoned: %p", async (by, isCordoned) => {
     const node = controller();
     const annotations = { "corium/cordoned-by": by };
     node.cluster.kube.nodes.set("n1", { isReady: true, unschedulable: true, annotations });
     await runTimer(node.automatic);
     node.slots.trial?.succeed();
     await finishTurn(node.automatic);
-    expect(heldOf(node)).toEqual({ ...NOTHING, isCordoned });
+    expect(readHeldResources(node)).toEqual({ ...NOTHING_HELD, isCordoned });
   });
 
-  test("does not try what has failed on another one, but the release after it", async () => {
+  test("skips a release that failed on another controller but takes the next release", async () => {
     const shared = fakeControllers();
     shared.cluster.alive = ["n1", "n2", "n3"];
     const document = documentWith("automatic: apply", "controller+worker");
@@ -150,7 +150,7 @@ describe("a controller", () => {
     failTrial(first);
     await finishTurn(first.automatic);
     await runWithUnit(second);
-    expect([second.slots.trial, heldOf(second)]).toEqual([undefined, NOTHING]);
+    expect([second.slots.trial, readHeldResources(second)]).toEqual([undefined, NOTHING_HELD]);
     expect(second.report()?.postponed).toMatchObject({
       reason: "failed-elsewhere",
       message: "release 1.1.0 has failed its trial on n2; cctl upgrade starts it all the same",
@@ -160,25 +160,25 @@ describe("a controller", () => {
     expect(second.slots.target).toMatchObject({ version: "1.1.1", state: "trial" });
   });
 
-  test("whose Kubernetes is slow to answer after the trial says so once, and goes on trying", async () => {
+  test("warns once and keeps retrying if Kubernetes is slow to respond after the trial boot", async () => {
     const node = controller();
     await runTimer(node.automatic);
     node.slots.trial?.succeed();
     node.cluster.kube.failure = { exitCode: 1, stderr: "connection refused" };
     const finishing = finishTurn(node.automatic);
-    for (let look = 0; look < 200; look += 1) await node.host.clock.sleep(0);
+    for (let poll = 0; poll < 200; poll += 1) await node.host.clock.sleep(0);
     delete node.cluster.kube.failure;
     await finishing;
-    expect([node.events("upgrade-turn-held").length, heldOf(node)]).toEqual([1, NOTHING]);
+    expect([node.events("upgrade-turn-held").length, readHeldResources(node)]).toEqual([1, NOTHING_HELD]);
   });
 });
 
-test("after a power cut at any call, neither cordon nor Lease is left behind", async () => {
-  const whole = controller();
-  await runTimer(whole.automatic);
-  let leftSomething = 0;
+test("no cordon or Lease is left after a power loss at any call", async () => {
+  const reference = controller();
+  await runTimer(reference.automatic);
+  let cordonedAfterPowerLoss = 0;
   for (const when of ["before", "after"] as const) {
-    for (let count = 1; count <= whole.host.calls.length; count += 1) {
+    for (let count = 1; count <= reference.host.calls.length; count += 1) {
       const node = controller();
       node.host.dieAt(count, when);
       expect(await runTimer(node.automatic).catch((thrown: unknown) => thrown)).toBeInstanceOf(MachineDied);
@@ -186,10 +186,10 @@ test("after a power cut at any call, neither cordon nor Lease is left behind", a
       node.slots.trial?.succeed();
       const abandoned = () => node.state.operations.list().filter(({ phase }) => phase === "running");
       closeCutOff({ ...node.state, operations: { ...node.state.operations, abandoned } }, 1, { isResetting: false });
-      if (heldOf(node).isCordoned) leftSomething += 1;
+      if (readHeldResources(node).isCordoned) cordonedAfterPowerLoss += 1;
       await finishTurn(node.automatic);
-      expect([count, when, heldOf(node)]).toEqual([count, when, NOTHING]);
+      expect([count, when, readHeldResources(node)]).toEqual([count, when, NOTHING_HELD]);
     }
   }
-  expect(leftSomething).toBeGreaterThan(0);
+  expect(cordonedAfterPowerLoss).toBeGreaterThan(0);
 });

@@ -1,6 +1,7 @@
 /**
- * A node's turn in its cluster: a controller's Lease and cordon, or a worker's request. They outlast the reboot, so a file says
- * beforehand that they may be there, and `corium-upgrade-finish.service` runs for as long as that file is, in whichever slot boots.
+ * Manages a node's upgrade lock in its cluster: a controller's Lease and cordon, or a worker's request. These outlast
+ * the reboot, so a file is written first to record that they may exist. `corium-upgrade-finish.service` runs as long as
+ * that file exists, whichever slot boots.
  */
 import { mayBeSeveral } from "../../../apply/cluster-content.ts";
 import type { Document } from "../../../config/document.ts";
@@ -20,27 +21,33 @@ import { failedElsewhere } from "./plan.ts";
 
 export const FINISH_UNIT = "corium-upgrade-finish.service";
 
-/** A slow server's boot, the trial, and the boot back. A node that never returns holds nobody up for longer. */
+/**
+ * The Lease covers a slow server's boot, the trial and a rollback boot. A node that never returns blocks the others no
+ * longer than this.
+ */
 const LEASE_SECONDS = 3600;
-const FINISH_LOOK_MS = 15_000;
-/** After the way back k0s needs some minutes until it answers. */
-const FINISH_PATIENCE_MS = 15 * 60_000;
+const FINISH_POLL_MS = 15_000;
+/** After a rollback k0s needs several minutes to respond, so a warning is emitted only after this time. */
+const FINISH_WARN_AFTER_MS = 15 * 60_000;
 
-/** Read by the next release too: fields are only added. */
-interface Turn {
+/** The next release also reads this record, so fields may only be added. */
+interface UpgradeLockRecord {
   readonly holder: string;
-  /** The Node, where it is the timer that cordons it. */
+  /** The Node's name, if the timer is the one that cordons it. */
   readonly cordoned?: string;
-  /** What is tried in this turn, and where. On a worker it is a controller that holds and gives back. */
+  /** The release being tried and the node trying it. For a worker, a controller holds and releases the Lease. */
   readonly trial?: NodeTrial;
 }
 
 export const turnFile = ({ paths }: Pick<TimerPorts, "paths">): string => `${paths.stateDir}/state/upgrade-turn.json`;
 
-export const writeTurn = (ports: TimerPorts, turn: Turn): Promise<Result<void, AppError>> =>
-  ports.host.files.write(turnFile(ports), JSON.stringify(turn), { mode: 0o600 });
+export const writeTurn = (ports: TimerPorts, lock: UpgradeLockRecord): Promise<Result<void, AppError>> =>
+  ports.host.files.write(turnFile(ports), JSON.stringify(lock), { mode: 0o600 });
 
-/** Has the turn ended, if there is one, as soon as no trial needs it. During a shutdown that is left to the next boot. */
+/**
+ * Starts the unit that releases the upgrade lock, if one is held, once no trial boot needs it. During a shutdown the
+ * release happens at the next boot.
+ */
 export async function handOverTurn(ports: TimerPorts): Promise<"none" | "ending"> {
   const found = await ports.host.files.stat(turnFile(ports));
   if (found.ok && found.value === null) return "none";
@@ -48,10 +55,13 @@ export async function handOverTurn(ports: TimerPorts): Promise<"none" | "ending"
   return "ending";
 }
 
-const asObstacle = (asked: Result<unknown, AppError>): Result<void, Obstacle> =>
-  asked.ok ? ok(undefined) : postpone(asked.error.code === "lease-held" ? "lease" : "cluster", asked.error);
+const toPostponement = (result: Result<unknown, AppError>): Result<void, Obstacle> =>
+  result.ok ? ok(undefined) : postpone(result.error.code === "lease-held" ? "lease" : "cluster", result.error);
 
-/** Afterwards the cluster can do without this controller. However it ends, `handOverTurn` has to follow. */
+/**
+ * On success the cluster can tolerate this controller's reboot. The caller must call `scheduleUpgradeLockRelease`
+ * afterwards, whatever the result.
+ */
 export async function takeTurn(
   ports: TimerPorts,
   document: Document,
@@ -59,28 +69,32 @@ export async function takeTurn(
   version: string,
 ): Promise<Result<void, Obstacle>> {
   const { host } = ports;
-  const turn: Turn = { holder: `the timer of ${name}`, trial: { role: "controller", node: name, version } };
-  const lease = async () => asObstacle(await takeLease(host, turn.holder, LEASE_SECONDS));
-  const spare = async () => asObstacle(mayBeSeveral(document) ? await maySpareController(host, name) : ok(undefined));
-  // Waiting for the others leaves nothing that would have to be given back.
+  const lock: UpgradeLockRecord = {
+    holder: `the timer of ${name}`,
+    trial: { role: "controller", node: name, version },
+  };
+  const lease = async () => toPostponement(await takeLease(host, lock.holder, LEASE_SECONDS));
+  const checkQuorum = async () =>
+    toPostponement(mayBeSeveral(document) ? await maySpareController(host, name) : ok(undefined));
+  // Check the Lease before writing the lock file, so that waiting for another node leaves nothing to clean up.
   const found = await readLeaseRecord(host);
   if (!found.ok) return postpone("cluster", found.error);
   const failed = failedElsewhere(found.value, "controller", version);
   if (failed !== undefined) return postpone("failed-elsewhere", failed);
   const held = found.value.lease;
-  if (held !== undefined && held.holder !== turn.holder) return asObstacle(heldBy(held));
-  const noted = await writeTurn(ports, turn);
-  if (!noted.ok) return postpone("start", noted.error);
-  const drain = () => drainForTurn(ports, name, turn.holder, () => writeTurn(ports, { ...turn, cordoned: name }));
-  // A drain may take ten minutes, after which neither answer is certain any more.
-  for (const step of [lease, spare, drain, lease, spare]) {
+  if (held !== undefined && held.holder !== lock.holder) return toPostponement(heldBy(held));
+  const recorded = await writeTurn(ports, lock);
+  if (!recorded.ok) return postpone("start", recorded.error);
+  const drain = () => drainForTurn(ports, name, lock.holder, () => writeTurn(ports, { ...lock, cordoned: name }));
+  // A drain may take ten minutes, so the Lease and the other controllers are checked again afterwards.
+  for (const step of [lease, checkQuorum, drain, lease, checkQuorum]) {
     const done = await step();
     if (!done.ok) return done;
   }
   return ok(undefined);
 }
 
-/** Not where the node runs no pods, or no other node could take them. */
+/** Skips the drain if the node runs no pods or if no other node could take them. */
 export async function drainForTurn(
   ports: TimerPorts,
   name: string,
@@ -90,60 +104,60 @@ export async function drainForTurn(
   const nodes = await readNodes(ports.host);
   if (!nodes.ok) return postpone("cluster", nodes.error);
   const own = nodes.value.find((node) => node.name === name);
-  const hasRoom = nodes.value.some((node) => node !== own && node.isReady && !node.isCordoned);
-  if (own === undefined || !hasRoom) return ok(undefined);
-  // Who holds the Lease takes over the cordon that an earlier upgrade has left.
+  const hasOtherSchedulableNode = nodes.value.some((node) => node !== own && node.isReady && !node.isCordoned);
+  if (own === undefined || !hasOtherSchedulableNode) return ok(undefined);
+  // The Lease holder takes over a cordon that an earlier upgrade left behind.
   if (!own.isCordoned || own.isForUpgrade === true) {
-    const noted = await beforeCordon();
-    if (!noted.ok) return postpone("start", noted.error);
+    const recorded = await beforeCordon();
+    if (!recorded.ok) return postpone("start", recorded.error);
     const cordoned = await setCordon(ports.host, name, `${holder}${FOR_UPGRADE}`);
     if (!cordoned.ok) return postpone("cluster", cordoned.error);
   }
-  const begun = beginDrain(ports, { ...own, isCordoned: true }, TIMER);
-  if (begun.kind === "busy") return postpone("busy", appError("busy", begun.message));
-  await begun.ended;
-  const failure = ports.state.operations.get(begun.operation)?.failureReason;
+  const started = beginDrain(ports, { ...own, isCordoned: true }, TIMER);
+  if (started.kind === "busy") return postpone("busy", appError("busy", started.message));
+  await started.ended;
+  const failure = ports.state.operations.get(started.operation)?.failureReason;
   return failure === undefined ? ok(undefined) : postpone("drain", appError("drain", failure));
 }
 
-type Finishing = TimerPorts & { readonly upgrades: Pick<UpgradeService, "status"> };
+type ReleaseLockPorts = TimerPorts & { readonly upgrades: Pick<UpgradeService, "status"> };
 
-/** Waits for the end of the trial, then gives the turn back; it goes on trying until Kubernetes answers. */
-export async function finishTurn(ports: Finishing): Promise<Result<void, AppError>> {
+/** Waits for the trial boot to end and then releases the upgrade lock. It keeps retrying until Kubernetes responds. */
+export async function finishTurn(ports: ReleaseLockPorts): Promise<Result<void, AppError>> {
   const { host, state, signal } = ports;
   const text = await host.files.readText(turnFile(ports));
   if (!text.ok) return text.error.code === "ENOENT" ? ok(undefined) : text;
-  const turn = parseJson(text.value) as Turn | undefined;
-  let triesLeft = FINISH_PATIENCE_MS / FINISH_LOOK_MS;
+  const lock = parseJson(text.value) as UpgradeLockRecord | undefined;
+  let triesLeft = FINISH_WARN_AFTER_MS / FINISH_POLL_MS;
   while (!signal.aborted) {
     if (state.operations.running()?.kind !== "upgrade") {
-      const given = turn === undefined ? ok(undefined) : await giveBack(ports, turn);
-      if (given.ok) return host.files.remove(turnFile(ports));
+      const released = lock === undefined ? ok(undefined) : await releaseLock(ports, lock);
+      if (released.ok) return host.files.remove(turnFile(ports));
       if ((triesLeft -= 1) === 0) {
-        const message = `this node's turn to upgrade is over, and can't be given back yet: ${given.error.message}`;
+        const message = `this node's turn to upgrade is over, and can't be given back yet: ${released.error.message}`;
         state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-turn-held", severity: "warning", message });
       }
     }
-    await host.clock.sleep(FINISH_LOOK_MS, signal);
+    await host.clock.sleep(FINISH_POLL_MS, signal);
   }
   return ok(undefined);
 }
 
-/** The Lease last: the next node drains into this one. */
-async function giveBack(
-  { host, upgrades }: Finishing,
-  { holder, cordoned, trial }: Turn,
+/** Uncordons before releasing the Lease, because the next node's drain moves pods onto this one. */
+async function releaseLock(
+  { host, upgrades }: ReleaseLockPorts,
+  { holder, cordoned, trial }: UpgradeLockRecord,
 ): Promise<Result<void, AppError>> {
   const status = await upgrades.status();
-  // The timer takes no version that had failed here before.
+  // The timer never picks a version that failed here before, so a recorded failure must come from this trial.
   const failed = status.ok && status.value.failed.some(({ version }) => version === trial?.version) ? trial : undefined;
   if (trial?.role === "worker") return withdrawRequest(host, trial.node, failed?.version);
   if (cordoned !== undefined) {
     const nodes = await readNodes(host);
     if (!nodes.ok) return nodes;
     const isOurs = nodes.value.some((node) => node.name === cordoned && node.isForUpgrade === true);
-    const opened = isOurs ? await setCordon(host, cordoned, undefined) : ok(undefined);
-    if (!opened.ok) return opened;
+    const uncordoned = isOurs ? await setCordon(host, cordoned, undefined) : ok(undefined);
+    if (!uncordoned.ok) return uncordoned;
   }
   return releaseLease(host, holder, failed);
 }
