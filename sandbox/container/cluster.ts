@@ -1,4 +1,4 @@
-/** The documents of a cluster of container nodes, and how a test founds one. */
+/** Renders the node documents for a cluster of container nodes, and boots such a cluster for tests. */
 import type { Lab } from "./lab.ts";
 import { addressOf } from "./network.ts";
 import type { ContainerNode } from "./node.ts";
@@ -10,14 +10,17 @@ export type Role = "single" | "controller" | "controller+worker" | "worker";
 
 export interface Member {
   readonly name: string;
-  /** The last part of its address. */
+  /** The last octet of the node's IP address. */
   readonly number: number;
   readonly role: Role;
-  /** More top-level fields of its document, as YAML. */
+  /** Extra top-level fields for the node's document, as YAML. */
   readonly fields?: string;
 }
 
-/** The first of `members` founds the cluster. Several controllers share a virtual IP; a lone one is its own endpoint. */
+/**
+ * Renders a member's node document. The first of `members` creates the cluster. The endpoint is a virtual IP if there
+ * are several controllers, and otherwise the only controller's address.
+ */
 export function documentOf(member: Member, members: readonly Member[], token?: string): string {
   const { name, number, role, fields = "" } = member;
   const controllers = members.filter((each) => each.role !== "worker");
@@ -44,7 +47,7 @@ export const joinTokenArguments = (founder: string, { role }: Member): readonly 
   "1h",
 ];
 
-interface Founding {
+interface ClusterBootOptions {
   readonly boot?: (name: string, number: number) => Promise<ContainerNode>;
   readonly documentFor?: (member: Member, token?: string) => string;
 }
@@ -53,10 +56,10 @@ interface Founding {
 export async function foundCluster(
   lab: Lab,
   members: readonly Member[],
-  founding: Founding = {},
+  options: ClusterBootOptions = {},
 ): Promise<readonly ContainerNode[]> {
-  const boot = founding.boot ?? ((name, number) => lab.boot(name, number));
-  const documentFor = founding.documentFor ?? ((member, token) => documentOf(member, members, token));
+  const boot = options.boot ?? ((name, number) => lab.boot(name, number));
+  const documentFor = options.documentFor ?? ((member, token) => documentOf(member, members, token));
   const founder = Promise.withResolvers<string>();
   return await Promise.all(
     members.map(async (member, index) => {

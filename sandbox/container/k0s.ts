@@ -10,15 +10,15 @@ export interface TestK0s extends ChosenK0s {
 }
 
 export interface K0sChoice {
-  /** A file, or `sim`. The default is CORIUM_K0S. */
+  /** The path of a k0s binary, or `sim` for the simulator. Defaults to CORIUM_K0S. */
   readonly k0s?: string | undefined;
-  /** The default is CORIUM_K0S_IMAGES. */
+  /** The path of an image bundle. Defaults to CORIUM_K0S_IMAGES. */
   readonly images?: string | undefined;
 }
 
 const fromEnvironment = (name: string): string | undefined => process.env[name] || undefined;
 
-/** `say` is told why the simulator is used when nobody asked for it. */
+/** Chooses the k0s for container tests. If it falls back to the simulator, it reports the reason through `say`. */
 export function chooseTestK0s(choice: K0sChoice = {}, say: (text: string) => void = () => undefined): TestK0s {
   const images = choice.images ?? fromEnvironment("CORIUM_K0S_IMAGES");
   if (images !== undefined && !existsSync(images)) throw new Error(`image bundle ${images} not found`);
@@ -33,7 +33,7 @@ export function chooseTestK0s(choice: K0sChoice = {}, say: (text: string) => voi
   return { ...chosen, isReal, ...(isReal && images !== undefined && { images: resolve(images) }) };
 }
 
-/** The variables that make another process choose the same k0s without trying a download again. */
+/** Returns the environment variables that make another process choose the same k0s without retrying the download. */
 export const environmentFor = ({ program, images }: TestK0s): Readonly<Record<string, string>> => ({
   CORIUM_K0S: program ?? "sim",
   CORIUM_K0S_IMAGES: images ?? "",

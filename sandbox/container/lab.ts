@@ -9,7 +9,7 @@ import { type ContainerNode, createNode } from "./node.ts";
 import { mustRun } from "./process.ts";
 
 const out = join(import.meta.dir, "../../out");
-const ENROLL_MS = 180_000;
+const ENROLL_TIMEOUT_MS = 180_000;
 
 export interface Lab {
   readonly k0s: TestK0s;
@@ -68,8 +68,8 @@ export async function openLab(): Promise<Lab> {
     await mustRun(["rm", "-rf", node.directory]);
   };
   const create = (name: string, number: number): ContainerNode => {
-    const place = { directory: join(directory, name), root, images: k0s.images };
-    const node = createNode({ name, number, ...place, network, isDetached: false });
+    const paths = { directory: join(directory, name), root, images: k0s.images };
+    const node = createNode({ name, number, ...paths, network, isDetached: false });
     nodes.add(node);
     return node;
   };
@@ -84,7 +84,7 @@ export async function openLab(): Promise<Lab> {
       await node.start();
       return node;
     },
-    enroll: (node, document) => operator.enroll(node, node.name, ENROLL_MS, document),
+    enroll: (node, document) => operator.enroll(node, node.name, ENROLL_TIMEOUT_MS, document),
     close: async () => {
       await Promise.all([...nodes].map(destroy));
       network.close();

@@ -17,15 +17,15 @@ export const DNS_SERVER = "10.0.2.3";
 /** libslirp derives the MAC addresses of the gateway and the DNS server from their IP addresses. */
 const UPLINK_MACS = ["52:55:0a:00:02:02", "52:55:0a:00:02:03"];
 
-/** Nodes take the numbers 10 to 99; higher ones are free for virtual IPs. */
+/** Returns the address 10.0.2.NUMBER. Nodes use the numbers 10 to 99; higher ones are free for virtual IPs. */
 export const addressOf = (number: number): string => `10.0.2.${number}`;
 
 export interface Network {
-  /** Put in front of a command to run it on the bridge, where it has the address 10.0.2.1. */
+  /** An argv prefix that runs a command in the bridge's network namespace, where it has the address 10.0.2.1. */
   readonly enter: readonly string[];
   /** The processes that keep the network alive. */
   readonly pids: readonly number[];
-  /** The directory of its control socket. */
+  /** The directory that holds the control socket of slirp4netns. */
   readonly sockets: string;
   /** Returns a port on the host's 127.0.0.1 that is forwarded to this address and port. */
   forward(address: string, port: number): Promise<number>;
@@ -34,7 +34,7 @@ export interface Network {
 
 export interface NetworkOptions {
   readonly log: string;
-  /** Without it nodes reach nothing outside the bridge but the host's loopback. */
+  /** If false, the only thing that nodes can reach outside the bridge is the host's loopback. */
   readonly hasInternet: boolean;
   readonly isDetached: boolean;
 }

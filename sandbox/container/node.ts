@@ -10,10 +10,10 @@ import { until } from "../until.ts";
 import { addressOf, BRIDGE, DNS_SERVER, GATEWAY, type Network } from "./network.ts";
 import { childrenOf, killIfPresent, mustRun, readIfPresent, runProgram, startBackground } from "./process.ts";
 
-const BOOT_MS = 120_000;
-const SHUTDOWN_MS = 240_000;
+const BOOT_TIMEOUT_MS = 120_000;
+const SHUTDOWN_TIMEOUT_MS = 240_000;
 
-/** These would reach the host's clock, kernel or hardware. */
+/** These capabilities would give a node access to the host's clock, kernel or hardware. */
 const DROPPED_CAPABILITIES = [
   "SYS_TIME",
   "WAKE_ALARM",
@@ -28,7 +28,7 @@ export interface ContainerNode {
   readonly name: string;
   readonly address: string;
   readonly mac: string;
-  /** On the host: `var` and `state` in it are the node's /var and /var/lib/corium. */
+  /** The node's directory on the host. Its `var` and `state` subdirectories are the node's /var and /var/lib/corium. */
   readonly directory: string;
   /** Everything printed since the last `start`. */
   readonly console: Serial;
@@ -46,7 +46,7 @@ export interface ContainerNode {
   powerOff(): Promise<void>;
   /** Shuts down cleanly, and returns once the next boot's systemd runs. */
   reboot(): Promise<void>;
-  /** Unplugs the cable, or plugs it in. */
+  /** Connects or disconnects the node's network link. */
   setLink(isUp: boolean): Promise<void>;
   /** Runs `k0s kubectl` on this node, and throws if it fails. */
   kubectl(args: readonly string[], stdin?: string): Promise<string>;
@@ -54,7 +54,7 @@ export interface ContainerNode {
 
 export interface NodeOptions {
   readonly name: string;
-  /** The last part of its address. */
+  /** The last octet of the node's IP address. */
   readonly number: number;
   readonly directory: string;
   readonly root: string;
@@ -105,12 +105,15 @@ function nspawnArguments({ directory, number, root, images }: NodeOptions): read
   ];
 }
 
-const bootPidOf = (directory: string): number => Number(readIfPresent(join(directory, "boot.pid")));
+const readBootPid = (directory: string): number => Number(readIfPresent(join(directory, "boot.pid")));
 
-/** Between two boots there is no process to kill, so this tries until the launcher has ended. */
+/**
+ * Simulates a power loss by killing the node. Between two boots there is no process to kill, so this retries until the
+ * launcher has exited.
+ */
 export async function cutPower(directory: string, launcherPid: () => number | undefined): Promise<void> {
   await until(`the node in ${directory} to lose power`, async () => {
-    const [launcher, boot] = [launcherPid(), bootPidOf(directory)];
+    const [launcher, boot] = [launcherPid(), readBootPid(directory)];
     if (launcher !== undefined && childrenOf(launcher).includes(boot)) killIfPresent(boot);
     return launcher === undefined;
   });
@@ -128,7 +131,7 @@ export function createNode(options: NodeOptions): ContainerNode {
   const launcherPid = (): number | undefined =>
     launcher?.exitCode === null && launcher.signalCode === null ? launcher.pid : undefined;
   const initPid = (): number | undefined =>
-    childrenOf(bootPidOf(directory))
+    childrenOf(readBootPid(directory))
       .flatMap(childrenOf)
       .find((pid) => readIfPresent(`/proc/${pid}/comm`) === "systemd\n");
   const inside = (argv: readonly string[]): readonly string[] => {
@@ -150,7 +153,7 @@ export function createNode(options: NodeOptions): ContainerNode {
     run: async (script, timeoutMs) => await runProgram(inside(["sh", "-c", script]), timeoutMs),
   });
   const waitUntilOff = async (): Promise<void> => {
-    await until(`${name} to power off`, async () => launcherPid() === undefined, { limitMs: SHUTDOWN_MS });
+    await until(`${name} to power off`, async () => launcherPid() === undefined, { limitMs: SHUTDOWN_TIMEOUT_MS });
   };
   return {
     name,
@@ -171,7 +174,7 @@ export function createNode(options: NodeOptions): ContainerNode {
       launcher = startBackground(argv, consoleLog, options.isDetached);
       const follow = ["--follow", `--pid=${launcher.pid}`, `--bytes=+${offset + 1}`, consoleLog];
       serial = attachSerial(spawn("tail", follow, { stdio: ["ignore", "pipe", "ignore"] }).stdout, name);
-      await waitReady(BOOT_MS);
+      await waitReady(BOOT_TIMEOUT_MS);
     },
     cut: () => cutPower(directory, launcherPid),
     powerOff: async () => {
@@ -181,8 +184,8 @@ export function createNode(options: NodeOptions): ContainerNode {
     reboot: async () => {
       const before = initPid();
       await shell.run("systemctl reboot");
-      await until(`${name} to shut down`, async () => initPid() !== before, { limitMs: SHUTDOWN_MS });
-      await waitReady(BOOT_MS);
+      await until(`${name} to shut down`, async () => initPid() !== before, { limitMs: SHUTDOWN_TIMEOUT_MS });
+      await waitReady(BOOT_TIMEOUT_MS);
     },
     setLink: async (isUp) => {
       await mustRun([...network.enter, "ip", "link", "set", `vb-node${number}`, isUp ? "up" : "down"]);

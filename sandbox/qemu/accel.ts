@@ -1,4 +1,4 @@
-/** Which accelerator to use: KVM only when it really runs a kernel, else QEMU's own translation. */
+/** Chooses QEMU's accelerator: KVM if it can actually boot a kernel, otherwise software emulation (TCG). */
 import { accessSync, constants, existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,33 +7,36 @@ export type Accel = "tcg" | "kvm";
 
 let chosen: Promise<Accel> | undefined;
 
-/** `/dev/kvm` may be there and useless (nested, no permission): a kernel must print a line within ten seconds. */
-export function chooseAccel(probeKernel: string | undefined = anyKernel()): Promise<Accel> {
-  chosen ??= choose(probeKernel);
+/**
+ * Chooses KVM only if a test kernel prints a line within ten seconds, because `/dev/kvm` can exist and still be
+ * unusable (nested virtualization, missing permission).
+ */
+export function chooseAccel(probeKernel: string | undefined = findProbeKernel()): Promise<Accel> {
+  chosen ??= probeAccelerator(probeKernel);
   return chosen;
 }
 
-async function choose(kernel: string | undefined): Promise<Accel> {
+async function probeAccelerator(kernel: string | undefined): Promise<Accel> {
   if (process.env["CORIUM_ACCEL"] === "tcg" || kernel === undefined) return "tcg";
   try {
     accessSync("/dev/kvm", constants.R_OK | constants.W_OK);
   } catch {
     return "tcg";
   }
-  return (await canBoot(kernel)) ? "kvm" : "tcg";
+  return (await canBootWithKvm(kernel)) ? "kvm" : "tcg";
 }
 
-function anyKernel(): string | undefined {
+function findProbeKernel(): string | undefined {
   const built = join(import.meta.dir, "../../out/pxe/vmlinuz");
   if (existsSync(built)) return built;
   const found = existsSync("/boot") ? readdirSync("/boot").find((name) => name.startsWith("vmlinuz")) : undefined;
   return found === undefined ? undefined : `/boot/${found}`;
 }
 
-async function canBoot(kernel: string): Promise<boolean> {
+async function canBootWithKvm(kernel: string): Promise<boolean> {
   const directory = mkdtempSync(join(tmpdir(), "corium-kvm-"));
   const qemu = Bun.spawn(
-    // No root file system: the panic at the end is as good a line as any.
+    // The kernel gets no root filesystem and will panic. That is fine, because the probe only needs some output.
     ["qemu-system-x86_64", "-machine", "q35", "-accel", "kvm", "-cpu", "host", "-m", "256", "-nodefaults"].concat(
       ["-display", "none", "-serial", `file:${directory}/serial`, "-no-reboot"],
       ["-kernel", kernel, "-append", "console=ttyS0 panic=-1"],

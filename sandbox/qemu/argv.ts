@@ -1,36 +1,40 @@
-/** Pure: the QEMU command line of a machine. */
+/** Builds the QEMU command line for a VM, without I/O. */
 import type { DiskOptions, SharedLog, VmOptions } from "./options.ts";
 
 export interface Wiring {
   readonly accel: "tcg" | "kvm";
-  /** Holds the sockets. */
+  /** The directory for QEMU's sockets. */
   readonly directory: string;
-  /** Console log of ttyS0. */
+  /** The path of the log file for ttyS0. */
   readonly consoleLog: string;
   readonly firmwareCode?: string;
   readonly firmwareVars?: string;
   readonly tpmSocket?: string;
   /** Image path of each disk, in order. */
   readonly diskPaths: readonly string[];
-  /** Guest port → port on this host. */
+  /** Maps each forwarded guest port to its host port. */
   readonly ports: ReadonlyMap<number, number>;
 }
 
-/** The multicast group of the private segments; each has a port of its own. */
+/** The multicast group of the private LANs between VMs. Each LAN uses its own UDP port. */
 export const GROUP = "230.7.7.7";
 
-/** A comma ends an option's value unless doubled. */
+/** Escapes a QEMU option value: a comma ends the value unless it is doubled. */
 const quote = (value: string): string => value.replaceAll(",", ",,");
 
 export const diskDeviceId = (index: number): string => `disk${index}`;
 
 /**
- * What QEMU 7.2 can't log. Requests that it has merged may have more parts than one system call takes: the guest sees an error,
- * and the log has a hole. A request to write zeros is logged in two parts, between which others may come.
+ * Turns off two disk features that QEMU 7.2 cannot log correctly. A merged request can have more parts than one system
+ * call accepts, which gives the guest an error and leaves a hole in the log. A write-zeroes request is logged in two
+ * parts, and other requests can land between them.
  */
-const LOGGED = { "request-merging": false, "write-zeroes": false };
+const WRITE_LOG_PROPERTIES = { "request-merging": false, "write-zeroes": false };
 
-/** `device_add` takes the same properties when a pulled disk comes back. */
+/**
+ * Returns a disk's QEMU device properties. `device_add` takes the same properties when an unplugged disk is plugged in
+ * again.
+ */
 export function diskDevice(disk: DiskOptions, index: number): Readonly<Record<string, string | number | boolean>> {
   const id = diskDeviceId(index);
   const sector = disk.sectorBytes ?? 512;
@@ -45,7 +49,12 @@ export function diskDevice(disk: DiskOptions, index: number): Readonly<Record<st
   const port = disk.isPullable === true ? { bus: `port${index}` } : {};
   switch (disk.bus ?? "virtio") {
     case "virtio":
-      return { driver: "virtio-blk-pci", ...common, ...port, ...(disk.writeLog === undefined ? {} : LOGGED) };
+      return {
+        driver: "virtio-blk-pci",
+        ...common,
+        ...port,
+        ...(disk.writeLog === undefined ? {} : WRITE_LOG_PROPERTIES),
+      };
     case "nvme":
       return { driver: "nvme", ...common, ...port };
     case "scsi":
@@ -61,7 +70,7 @@ const deviceArgument = (properties: Readonly<Record<string, string | number | bo
   return [String(driver), ...rest].join(",");
 };
 
-/** All disks' one image, and the node that logs what is written to it. */
+/** Returns the arguments for the image that all disks share, and for the block node that logs writes to it. */
 function sharedLogArguments(shared: SharedLog): string[] {
   return [
     `driver=file,filename=${quote(shared.path)},node-name=sharedfile,discard=unmap`,
@@ -80,8 +89,8 @@ function slicedDisks(disks: readonly DiskOptions[]): string[] {
       "-blockdev",
       `driver=raw,node-name=img${index},file=shared,offset=${offset},size=${size},discard=unmap`,
       "-device",
-      // Without share-rw QEMU refuses the second disk: all of them write to one node.
-      deviceArgument({ ...diskDevice(disk, index), ...LOGGED, "share-rw": true }),
+      // All disks write to one block node, so QEMU refuses the second disk without share-rw.
+      deviceArgument({ ...diskDevice(disk, index), ...WRITE_LOG_PROPERTIES, "share-rw": true }),
     ];
   });
 }
@@ -91,7 +100,7 @@ function diskArguments(disk: DiskOptions, index: number, path: string): string[]
   const isPci = (disk.bus ?? "virtio") !== "scsi";
   if (disk.isPullable === true && isPci)
     argv.push("-device", `pcie-root-port,id=port${index},chassis=${index + 1},slot=${index + 1}`);
-  // -blockdev, not -drive: the node outlives device_del, so the same disk can come back.
+  // Unlike -drive, a -blockdev node survives device_del, so the same disk can be plugged in again.
   const readOnly = disk.isReadOnly === true ? ",read-only=on" : "";
   const format = disk.format ?? "raw";
   argv.push("-blockdev", `driver=file,filename=${quote(path)},node-name=file${index},discard=unmap${readOnly}`);
@@ -108,19 +117,19 @@ function diskArguments(disk: DiskOptions, index: number, path: string): string[]
   return argv;
 }
 
-function networkArguments(options: VmOptions, wiring: Wiring): string[] {
+function networkArguments(options: VmOptions, resources: Wiring): string[] {
   const user = ["user", "id=net0"];
-  for (const [guest, host] of wiring.ports) user.push(`hostfwd=tcp:127.0.0.1:${host}-:${guest}`);
+  for (const [guest, host] of resources.ports) user.push(`hostfwd=tcp:127.0.0.1:${host}-:${guest}`);
   if (options.isIsolated === true) user.push("restrict=on");
   if (options.pxe !== undefined) {
     if (options.pxe.directory !== undefined) user.push(`tftp=${quote(options.pxe.directory)}`);
     user.push(`bootfile=${quote(options.pxe.file)}`);
   }
-  const card = ["virtio-net-pci", "netdev=net0", "id=nic0", `mac=${options.mac ?? "52:54:00:12:34:56"}`];
-  // Without a boot index OVMF tries the network before an empty disk's time-out is over.
-  if (options.pxe === undefined) card.push("romfile=");
-  else card.push("bootindex=9");
-  const argv = ["-netdev", user.join(","), "-device", card.join(",")];
+  const nic = ["virtio-net-pci", "netdev=net0", "id=nic0", `mac=${options.mac ?? "52:54:00:12:34:56"}`];
+  // Without a boot index, OVMF tries the network before the timeout for an empty disk has elapsed.
+  if (options.pxe === undefined) nic.push("romfile=");
+  else nic.push("bootindex=9");
+  const argv = ["-netdev", user.join(","), "-device", nic.join(",")];
   if (options.capture !== undefined)
     argv.push("-object", `filter-dump,id=dump0,netdev=net0,file=${quote(options.capture)}`);
   if (options.lan !== undefined)
@@ -137,14 +146,14 @@ function networkArguments(options: VmOptions, wiring: Wiring): string[] {
   return argv;
 }
 
-export function qemuArgv(options: VmOptions, wiring: Wiring): string[] {
-  const at = (file: string): string => quote(`${wiring.directory}/${file}`);
+export function qemuArgv(options: VmOptions, resources: Wiring): string[] {
+  const at = (file: string): string => quote(`${resources.directory}/${file}`);
   const argv = ["qemu-system-x86_64", "-name", quote(options.name), "-machine", "q35"];
-  // Nehalem: what Bun needs (SSE 4.2), and the fastest model under TCG. Model 28 is an Atom that speculates nothing: the
-  // kernel (arch/x86/kernel/cpu/common.c, NO_SPECULATION) then leaves out page-table isolation and retpolines, which take
-  // an emulator a fifth of each boot and hold nothing off in it.
-  argv.push("-accel", wiring.accel === "tcg" ? "tcg,thread=multi" : "kvm");
-  argv.push("-cpu", wiring.accel === "tcg" ? "Nehalem,model=28" : "host");
+  // Nehalem has SSE 4.2, which Bun needs, and is the fastest CPU model under TCG. Model 28 is an Atom without
+  // speculative execution (NO_SPECULATION in the kernel's arch/x86/kernel/cpu/common.c), so the kernel skips page-table
+  // isolation and retpolines. Under emulation they cost a fifth of each boot and protect nothing.
+  argv.push("-accel", resources.accel === "tcg" ? "tcg,thread=multi" : "kvm");
+  argv.push("-cpu", resources.accel === "tcg" ? "Nehalem,model=28" : "host");
   argv.push("-smp", String(options.cpus ?? 1), "-m", String(options.memoryMiB ?? 1024));
   argv.push(
     "-nodefaults",
@@ -157,31 +166,31 @@ export function qemuArgv(options: VmOptions, wiring: Wiring): string[] {
   );
   argv.push("-device", "virtio-rng-pci", "-rtc", `base=${options.clock ?? "utc"},clock=host`);
   argv.push("-qmp", `unix:${at("qmp")},server=on,wait=off`);
-  argv.push("-chardev", `socket,id=tty0,path=${at("tty0")},server=on,wait=off,logfile=${quote(wiring.consoleLog)}`);
+  argv.push("-chardev", `socket,id=tty0,path=${at("tty0")},server=on,wait=off,logfile=${quote(resources.consoleLog)}`);
   argv.push("-serial", "chardev:tty0");
   if (options.shell !== false)
     argv.push("-chardev", `socket,id=tty1,path=${at("tty1")},server=on,wait=off`, "-serial", "chardev:tty1");
   if (options.canWatchdogReset === true) argv.push("-global", "ICH9-LPC.noreboot=off");
   if (options.isRebootExit === true) argv.push("-no-reboot");
-  if (wiring.firmwareCode !== undefined && wiring.firmwareVars !== undefined)
+  if (resources.firmwareCode !== undefined && resources.firmwareVars !== undefined)
     argv.push(
       "-drive",
-      `if=pflash,unit=0,format=raw,readonly=on,file=${quote(wiring.firmwareCode)}`,
+      `if=pflash,unit=0,format=raw,readonly=on,file=${quote(resources.firmwareCode)}`,
       "-drive",
-      `if=pflash,unit=1,format=raw,file=${quote(wiring.firmwareVars)}`,
+      `if=pflash,unit=1,format=raw,file=${quote(resources.firmwareVars)}`,
     );
   if (options.kernel !== undefined) {
     argv.push("-kernel", options.kernel.path, "-append", options.kernel.append);
     if (options.kernel.initrd !== undefined) argv.push("-initrd", options.kernel.initrd);
   }
-  // A kernel given directly is what boots, and takes the first index for itself.
+  // With direct kernel boot, the kernel takes the first boot index, so the disks get none.
   const disks = (options.disks ?? []).map(({ bootIndex, ...disk }) =>
     options.kernel !== undefined || bootIndex === undefined ? disk : { ...disk, bootIndex },
   );
   if (disks.some((disk) => disk.bus === "scsi")) argv.push("-device", "virtio-scsi-pci,id=scsi0");
   if (options.sharedLog === undefined)
     disks.forEach((disk, index) => {
-      argv.push(...diskArguments(disk, index, wiring.diskPaths[index] ?? ""));
+      argv.push(...diskArguments(disk, index, resources.diskPaths[index] ?? ""));
     });
   else argv.push(...sharedLogArguments(options.sharedLog), ...slicedDisks(disks));
   const media = options.media ?? [];
@@ -193,16 +202,16 @@ export function qemuArgv(options: VmOptions, wiring: Wiring): string[] {
       argv.push("-drive", drive, "-device", `usb-storage,bus=usb0.0,removable=on,drive=medium${index}${boot}`);
     else argv.push("-drive", `${drive},media=cdrom`, "-device", `ide-cd,bus=ide.${index},drive=medium${index}${boot}`);
   });
-  if (wiring.tpmSocket !== undefined)
+  if (resources.tpmSocket !== undefined)
     argv.push(
       "-chardev",
-      `socket,id=tpm0,path=${quote(wiring.tpmSocket)}`,
+      `socket,id=tpm0,path=${quote(resources.tpmSocket)}`,
       "-tpmdev",
       "emulator,id=tpm0,chardev=tpm0",
       "-device",
       "tpm-tis,tpmdev=tpm0",
     );
-  argv.push(...networkArguments(options, wiring));
+  argv.push(...networkArguments(options, resources));
   for (const text of options.oemStrings ?? []) argv.push("-smbios", `type=11,value=${quote(text)}`);
   argv.push(...(options.extraArgs ?? []));
   return argv;

@@ -1,4 +1,4 @@
-/** A node under test, seen from outside: its console and its API through cctl. */
+/** Drives a node under test from outside, through its console and through cctl. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,11 +8,14 @@ import type { Vm } from "./vm.ts";
 const repository = join(import.meta.dir, "../..");
 export const cctlPath = join(repository, "out/cctl");
 
-/** docs/cctl.md: the node could not be reached. */
+/** cctl exits with this code when the node is unreachable (docs/cctl.md). */
 const EXIT_UNREACHABLE = 3;
-const LONGEST_REST_MS = 10_000;
+const MAX_POLL_PAUSE_MS = 10_000;
 
-/** The console shows code and fingerprint earlier; this line appears once the machine has an address. */
+/**
+ * Matches the console line with the enroll command, which appears once the machine has an address. The console shows
+ * the code and the fingerprint earlier.
+ */
 export const CLAIM_LINE =
   /claim with: cctl enroll \S+ --code ([0-9A-Z]{4}-[0-9A-Z]{4}) --fingerprint (SHA256:[A-Za-z0-9+/]{43})/;
 
@@ -28,33 +31,42 @@ export type Machine = Pick<Vm, "console"> & (Pick<Vm, "port"> | { readonly addre
 const apiAddressOf = (machine: Machine): string =>
   "address" in machine ? machine.address : `127.0.0.1:${machine.port(7443)}`;
 
-/** An operator with a store of their own. */
+/** A simulated operator who runs cctl with a private, temporary store. */
 export interface Operator {
   readonly directory: string;
-  /** No question is asked: `--yes` where one would be. */
+  /** Runs cctl without a terminal. Pass `--yes` to commands that would ask for confirmation. */
   cctl(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<Ran>;
-  /** As `cctl`, but a failure throws. */
+  /** Runs cctl and returns its standard output. Throws if cctl fails. */
   must(argv: readonly string[], timeoutMs?: number): Promise<string>;
   /**
-   * Claims the node with code and fingerprint read from its console, with a document when one is given; afterwards it
-   * is known as `name`.
+   * Claims the node with the code and fingerprint from its console, and sends the document if there is one. cctl then
+   * knows the node as `name`.
    */
   enroll(vm: Machine, name: string, timeoutMs: number, document?: string): Promise<void>;
-  /** The node rests between two: an emulated machine that is asked without pause does little else. */
+  /**
+   * Returns the node's status, or undefined if cctl fails. Calls are spaced out, because an emulated machine that is
+   * polled nonstop has little time for anything else.
+   */
   status(name: string): Promise<NodeAnswer | undefined>;
-  /** Until the node says it is in service; fails as soon as the bootstrap has failed. */
+  /** Waits until the node reports that it is bootstrapped and in service. Throws after the timeout. */
   waitInService(name: string, timeoutMs: number): Promise<NodeAnswer>;
-  /** As Prometheus would read it, with the operator's certificate. */
+  /** Scrapes /metrics as Prometheus would, with the operator's certificate. */
   metrics(vm: Pick<Vm, "port">): Promise<string>;
   dispose(): void;
 }
 
-/** In the second in which all starts a report may come too late; then its check says so, and it is left out. */
-const isReadWhole = ({ health }: NodeAnswer): boolean =>
+/**
+ * While all services are starting, a report can arrive too late. The status then omits that report, and its health
+ * check says "could not be read".
+ */
+const areAllChecksRead = ({ health }: NodeAnswer): boolean =>
   health.checks.every(({ message }) => message !== "could not be read");
 
-/** Reading its console costs a machine nothing. Not for long: that console may be of an earlier start. */
-async function whileProvisioning(vm: Machine | undefined): Promise<void> {
+/**
+ * Waits while the console shows the provisioning phase; reading the console puts no load on the machine. The wait is
+ * short because the console may belong to an earlier boot.
+ */
+async function waitWhileProvisioning(vm: Machine | undefined): Promise<void> {
   const phase = (): string | undefined =>
     vm?.console
       .text()
@@ -63,7 +75,7 @@ async function whileProvisioning(vm: Machine | undefined): Promise<void> {
   for (let second = 0; second < 45 && phase() === "provisioning"; second += 1) await Bun.sleep(1000);
 }
 
-/** `command` starts cctl; the default is out/cctl. */
+/** Creates an operator with a new CA. `command` is the argv that starts cctl, and defaults to out/cctl. */
 export async function openOperator({ command }: { readonly command?: readonly string[] } = {}): Promise<Operator> {
   if (command === undefined && !existsSync(cctlPath)) throw new Error("out/cctl is not there: bun iso/compile.ts");
   const directory = mkdtempSync(join(tmpdir(), "corium-operator-"));
@@ -80,18 +92,19 @@ export async function openOperator({ command }: { readonly command?: readonly st
     return { exitCode, stdout, stderr };
   };
   const must: Operator["must"] = async (argv, timeoutMs) => {
-    const ran = await cctl(argv, timeoutMs);
-    if (ran.exitCode !== 0) throw new Error(`cctl ${argv.join(" ")}: exit ${ran.exitCode}\n${ran.stdout}${ran.stderr}`);
-    return ran.stdout;
+    const result = await cctl(argv, timeoutMs);
+    if (result.exitCode !== 0)
+      throw new Error(`cctl ${argv.join(" ")}: exit ${result.exitCode}\n${result.stdout}${result.stderr}`);
+    return result.stdout;
   };
   const enrolled = new Map<string, Machine>();
-  const restsUntilMs = new Map<string, number>();
+  const nextPollAtMs = new Map<string, number>();
   const status: Operator["status"] = async (name) => {
-    await Bun.sleep(Math.max(0, (restsUntilMs.get(name) ?? 0) - performance.now()));
-    const beganMs = performance.now();
-    const ran = await cctl(["status", name, "--output", "json"], 20_000);
-    restsUntilMs.set(name, performance.now() + Math.min(3 * (performance.now() - beganMs), LONGEST_REST_MS));
-    return ran.exitCode === 0 ? (JSON.parse(ran.stdout) as NodeAnswer) : undefined;
+    await Bun.sleep(Math.max(0, (nextPollAtMs.get(name) ?? 0) - performance.now()));
+    const startedMs = performance.now();
+    const result = await cctl(["status", name, "--output", "json"], 20_000);
+    nextPollAtMs.set(name, performance.now() + Math.min(3 * (performance.now() - startedMs), MAX_POLL_PAUSE_MS));
+    return result.exitCode === 0 ? (JSON.parse(result.stdout) as NodeAnswer) : undefined;
   };
   await must(["pki", "init", "--name", "tester"]);
   return {
@@ -110,11 +123,11 @@ export async function openOperator({ command }: { readonly command?: readonly st
         argv.push("--config", `${name}.yaml`);
       }
       for (;;) {
-        const ran = await cctl(argv, 120_000);
-        if (ran.exitCode === 0) return;
-        // An emulated machine beside another one may take longer to answer than cctl waits.
-        if (ran.exitCode !== EXIT_UNREACHABLE || performance.now() > deadline)
-          throw new Error(`cctl ${argv.join(" ")}: exit ${ran.exitCode}\n${ran.stdout}${ran.stderr}`);
+        const result = await cctl(argv, 120_000);
+        if (result.exitCode === 0) return;
+        // An emulated machine that shares the host with another one can be slower than cctl's timeout.
+        if (result.exitCode !== EXIT_UNREACHABLE || performance.now() > deadline)
+          throw new Error(`cctl ${argv.join(" ")}: exit ${result.exitCode}\n${result.stdout}${result.stderr}`);
         await Bun.sleep(1000);
       }
     },
@@ -123,11 +136,11 @@ export async function openOperator({ command }: { readonly command?: readonly st
       let last: NodeAnswer | undefined;
       for (;;) {
         const node = await status(name);
-        if (node?.bootstrapped === true && node.phase === "in-service" && isReadWhole(node)) return node;
+        if (node?.bootstrapped === true && node.phase === "in-service" && areAllChecksRead(node)) return node;
         last = node ?? last;
         if (performance.now() > deadline)
           throw new Error(`${name} is not in service after ${timeoutMs / 1000} s: ${JSON.stringify(last)}`);
-        if (node?.phase === "provisioning") await whileProvisioning(enrolled.get(name));
+        if (node?.phase === "provisioning") await waitWhileProvisioning(enrolled.get(name));
         await Bun.sleep(1000);
       }
     },
@@ -135,12 +148,12 @@ export async function openOperator({ command }: { readonly command?: readonly st
       const [cert, key] = ["client.crt", "client.key"].map((file) =>
         readFileSync(join(directory, "store", file), "utf8"),
       );
-      // Nodes are known by their fingerprint, which is cctl's business.
+      // The server certificate is not verified here: nodes are identified by fingerprint, and cctl checks that.
       const tls = { cert, key, rejectUnauthorized: false };
       const headers = { "cache-control": "no-cache" };
-      const answer = await fetch(`https://127.0.0.1:${vm.port(7443)}/metrics`, { tls, headers });
-      if (!answer.ok) throw new Error(`/metrics: status ${answer.status}`);
-      return answer.text();
+      const response = await fetch(`https://127.0.0.1:${vm.port(7443)}/metrics`, { tls, headers });
+      if (!response.ok) throw new Error(`/metrics: status ${response.status}`);
+      return response.text();
     },
     dispose: () => {
       rmSync(directory, { recursive: true, force: true });

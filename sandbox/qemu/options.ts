@@ -1,28 +1,31 @@
-/** What a virtual machine of the tests is made of. */
+/** The options that describe a test VM. */
 export interface DiskOptions {
-  /** Shown by the guest as the disk's serial; names the disk in the harness. At most 20 characters. */
+  /** The serial number that the guest sees, at most 20 characters. The harness also uses it to identify the disk. */
   readonly serial: string;
-  /** An existing image; without it a raw one of `sizeMiB` is made and dropped with the machine. */
+  /** The path of an existing image. If omitted, a raw image of `sizeMiB` is created and later deleted with the VM. */
   readonly path?: string;
   readonly sizeMiB?: number;
   /** The format of `path`; default raw. */
   readonly format?: "raw" | "qcow2";
   readonly bus?: "virtio" | "nvme" | "scsi";
   readonly sectorBytes?: 512 | 4096;
-  /** Behind a root port of its own (virtio, nvme), so that `vm.pull` works; SCSI disks can be pulled always. */
+  /**
+   * Puts a virtio or NVMe disk behind its own PCIe root port, so that `vm.pull` can unplug it. SCSI disks can always be
+   * unplugged.
+   */
   readonly isPullable?: boolean;
   readonly bootIndex?: number;
   readonly isReadOnly?: boolean;
-  /** Every write and flush also goes to this dm-log-writes log, for power-cut replays. */
+  /** The path of a dm-log-writes log that records every write and flush, so that tests can replay power losses. */
   readonly writeLog?: string;
 }
 
 /**
- * Disks of one machine cut out of one image, with one log over all of them: logs of their own would share no order. A
- * flush of one disk then counts for all of them: the log does not say whose it was.
+ * One image that is split into all of a VM's disks, with a single write log. Separate logs would lose the order of
+ * writes across disks. The log does not record which disk was flushed, so a flush counts for all of them.
  */
 export interface SharedLog {
-  /** At least as large as all disks together. */
+  /** The path of the image, which must be at least as large as all disks together. */
   readonly path: string;
   /** Default raw. */
   readonly format?: "raw" | "qcow2";
@@ -38,57 +41,72 @@ export interface MediumOptions {
 }
 
 export interface VmOptions {
-  /** Names the logs under out/vm-logs. */
+  /** The name used for the VM's logs in out/vm-logs. */
   readonly name: string;
   /** Default bios. */
   readonly firmware?: "bios" | "ovmf";
-  /** Kept between starts of one machine (boot entries of OVMF); made when absent. */
+  /** The file for OVMF's variables (boot entries), which persists between starts of a VM. It is created if missing. */
   readonly firmwareVars?: string;
   readonly memoryMiB?: number;
-  /** Default 1: two emulated machines with two processors each wait for one another on a host that has two. */
+  /** Defaults to 1, because two emulated VMs with two CPUs each stall one another on a two-CPU host. */
   readonly cpus?: number;
-  /** The kernel directly, without firmware's boot. */
+  /** Boots this kernel directly, bypassing the firmware's boot process. */
   readonly kernel?: { readonly path: string; readonly initrd?: string; readonly append: string };
-  /** ISO images, and raw images as USB sticks. */
+  /** ISO images, and raw images attached as USB drives. */
   readonly media?: readonly MediumOptions[];
   readonly disks?: readonly DiskOptions[];
-  /** Every disk is a part of this image, `sizeMiB` long, in order. */
+  /** If set, the disks are consecutive slices of this image, each `sizeMiB` long. */
   readonly sharedLog?: SharedLog;
   /**
-   * Network boot by the card's iPXE. `file` is what DHCP names: a file in `directory` (served by TFTP) or an
-   * http URL (10.0.2.2 is this host).
+   * Boots from the network with the interface's iPXE ROM. `file` is the boot file that DHCP announces: a file in
+   * `directory` (served by TFTP) or an http URL (the host is 10.0.2.2).
    */
   readonly pxe?: { readonly directory?: string; readonly file: string };
-  /** Guest TCP ports to reach at 127.0.0.1: `vm.port(7443)`. */
+  /** Guest TCP ports to forward to 127.0.0.1. `vm.port(7443)` returns the host port. */
   readonly forwards?: readonly number[];
-  /** Guest port → port here, for a machine that is started again: clients know it by its address. Else a free one. */
+  /**
+   * Fixed host ports by guest port, so that clients find a restarted VM at the same address. Other forwards get a free
+   * port.
+   */
   readonly hostPorts?: Readonly<Record<number, number>>;
-  /** Refuse the guest everything but this host (10.0.2.2) and forwarded ports. Default false. */
+  /** Blocks all guest traffic except to the host (10.0.2.2) and on forwarded ports. Defaults to false. */
   readonly isIsolated?: boolean;
-  /** A second card on a private segment shared by all machines that give the same port. */
+  /** Adds a second network interface on a private LAN, shared by all VMs that use the same port. */
   readonly lan?: { readonly port: number; readonly mac: string };
-  /** MAC addresses of further cards, which share a hub and nothing else. To `setLink` they are `card0`, `card1`, …. */
+  /**
+   * MAC addresses of extra network interfaces, which are connected only to each other through a hub. `setLink` calls
+   * them `card0`, `card1`, ….
+   */
   readonly cards?: readonly string[];
-  /** A graphics card, which an emulator draws every line of the console for. Default: none, as many a server has none. */
+  /**
+   * Adds a graphics card, for which the emulator has to draw every console line. The default is none, as on many
+   * servers.
+   */
   readonly hasScreen?: boolean;
-  /** MAC of the first card; clones of a disk need their own. Default 52:54:00:12:34:56. */
+  /**
+   * The MAC address of the first network interface. VMs cloned from one disk each need their own. Defaults to
+   * 52:54:00:12:34:56.
+   */
   readonly mac?: string;
-  /** A second serial port, for the root shell of shell.ts. Default true. */
+  /** Adds a second serial port for the root shell (shell.ts). Defaults to true. */
   readonly shell?: boolean;
-  /** A reboot of the guest ends the machine: `vm.waitExit` then says so. */
+  /** Makes QEMU exit when the guest reboots, which `vm.waitExit` can wait for. */
   readonly isRebootExit?: boolean;
-  /** Start of the real-time clock, UTC: `2019-03-01T00:00:00`. Default now. */
+  /** The initial time of the real-time clock in UTC, such as `2019-03-01T00:00:00`. Defaults to now. */
   readonly clock?: string;
-  /** pcap of the first card. */
+  /** The path of a pcap file that records the first network interface's traffic. */
   readonly capture?: string;
-  /** Further SMBIOS OEM strings: systemd credentials. */
+  /** Extra SMBIOS OEM strings, used to pass systemd credentials. */
   readonly oemStrings?: readonly string[];
-  /** A TPM 2 whose state is in this folder, made when absent: another folder is another TPM. */
+  /**
+   * Adds a TPM 2 that keeps its state in this directory, which is created if missing. A different directory is a
+   * different TPM.
+   */
   readonly tpm?: string;
-  /** Up to QEMU 7.2 the chipset is wired so that its watchdog runs out and nothing happens. */
+  /** Lets the watchdog reset the VM. Up to QEMU 7.2, the chipset by default does nothing when its watchdog expires. */
   readonly canWatchdogReset?: boolean;
   readonly extraArgs?: readonly string[];
 }
 
-/** This host, as a guest on the user network sees it. */
+/** The host's address as seen by a guest on QEMU's user network. */
 export const HOST_ADDRESS = "10.0.2.2";

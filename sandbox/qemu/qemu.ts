@@ -1,7 +1,4 @@
-/**
- * Starting QEMU, and telling what it broke by itself from what a guest did: for the machines of the tests and for that of
- * `./dev up`.
- */
+/** Starts QEMU for test VMs and for `./dev up`, and distinguishes QEMU's own faults from failures of the guest. */
 import { closeSync, existsSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Accel } from "./accel.ts";
@@ -12,20 +9,20 @@ import type { Tpm } from "./tpm.ts";
 export interface Launch {
   readonly name: string;
   readonly argv: readonly string[];
-  /** Holds its sockets. */
+  /** The directory for QEMU's sockets. */
   readonly directory: string;
-  /** Gets its command line, and what it says. */
+  /** The file that receives QEMU's command line and output. */
   readonly log: string;
   readonly accel: Accel;
-  /** A second serial port: `tty1`. */
+  /** Whether the VM has a second serial port, `tty1`. */
   readonly hasShell?: boolean;
-  /** Ends with it. */
+  /** A TPM that is stopped when QEMU exits. */
   readonly tpm?: Tpm | undefined;
-  /** QEMU goes on when this program ends; else the kernel ends it then. */
+  /** If true, QEMU keeps running after this process exits. Otherwise the kernel kills it. */
   readonly isDetached?: boolean;
-  /** Called before anything is waited for. */
+  /** Called right after QEMU is spawned, before any waiting. */
   readonly onStarted?: (pid: number) => void;
-  /** Called once, when it has broken the machine by itself; it is ended then. */
+  /** Called once if QEMU crashes or corrupts the guest by its own fault. QEMU is killed at that point. */
   readonly onBroken?: () => void;
 }
 
@@ -34,15 +31,15 @@ export interface Qemu {
   readonly qmp: Qmp;
   readonly console: Serial;
   readonly shell?: Serial;
-  /** When it has ended, and `onBroken` was called if it was to be. */
+  /** Resolves when QEMU has exited, after any call of `onBroken`. */
   readonly exited: Promise<void>;
   isGone(): boolean;
   kill(): void;
-  /** To be asked when something failed. */
+  /** Call this after a failure to learn whether a QEMU fault caused it. */
   wasBroken(): Promise<boolean>;
 }
 
-/** Whatever was to be done on it may go well on another one. */
+/** Thrown when a QEMU fault broke the VM. The same work may succeed on a new VM. */
 export class BrokenMachine extends Error {
   override readonly name = "BrokenMachine";
   constructor() {
@@ -50,31 +47,31 @@ export class BrokenMachine extends Error {
   }
 }
 
-/** No guest ends its machine by one of these. */
-const CRASHES: ReadonlySet<unknown> = new Set(["SIGSEGV", "SIGABRT", "SIGBUS", "SIGILL", "SIGFPE", "SIGTRAP"]);
-/** Its sockets close a moment before it has ended. */
-const ENDING_MS = 1_000;
-const GUARD = "/usr/bin/setpriv";
+/** A guest cannot make QEMU exit with one of these signals. */
+const CRASH_SIGNALS: ReadonlySet<unknown> = new Set(["SIGSEGV", "SIGABRT", "SIGBUS", "SIGILL", "SIGFPE", "SIGTRAP"]);
+/** QEMU's sockets close shortly before the process exits. */
+const EXIT_GRACE_MS = 1_000;
+const SETPRIV_PATH = "/usr/bin/setpriv";
 
 const running = new Set<() => void>();
 process.on("exit", () => {
   for (const end of running) end();
 });
 
-/** The machine runs when this returns; not one byte of its console is missed. */
-export async function launchQemu(launch: Launch): Promise<Qemu> {
-  const { name, directory, log, tpm, isDetached = false } = launch;
-  writeFileSync(log, `${launch.argv.join(" ")}\n`);
+/** Starts QEMU and returns once the VM is running. The console is attached first, so no output is lost. */
+export async function launchQemu(options: Launch): Promise<Qemu> {
+  const { name, directory, log, tpm, isDetached = false } = options;
+  writeFileSync(log, `${options.argv.join(" ")}\n`);
   const output = openSync(log, "a");
-  const guard = !isDetached && existsSync(GUARD) ? [GUARD, "--pdeathsig", "KILL"] : [];
-  const child = Bun.spawn([...guard, ...launch.argv], {
+  const guard = !isDetached && existsSync(SETPRIV_PATH) ? [SETPRIV_PATH, "--pdeathsig", "KILL"] : [];
+  const child = Bun.spawn([...guard, ...options.argv], {
     stdin: "ignore",
     stdout: output,
     stderr: output,
     detached: isDetached,
   });
   closeSync(output);
-  launch.onStarted?.(child.pid);
+  options.onStarted?.(child.pid);
   if (isDetached) child.unref();
   const kill = (): void => child.kill("SIGKILL");
   const end = (): void => {
@@ -83,25 +80,25 @@ export async function launchQemu(launch: Launch): Promise<Qemu> {
   };
   if (!isDetached) running.add(end);
   let isBroken = false;
-  const breaks = (): void => {
+  const markBroken = (): void => {
     if (isBroken) return;
     isBroken = true;
     kill();
-    launch.onBroken?.();
+    options.onBroken?.();
   };
   const exited = child.exited.then(() => {
     running.delete(end);
     tpm?.stop();
-    if (CRASHES.has(child.signalCode)) breaks();
+    if (CRASH_SIGNALS.has(child.signalCode)) markBroken();
   });
   const isGone = (): boolean => child.exitCode !== null || child.signalCode !== null;
   try {
     const qmp = await openQmp(await connectUnix(join(directory, "qmp"), 20_000, isGone));
-    // On a real processor it is a bug of the guest's kernel, and stays one.
-    const onFlaw = launch.accel === "tcg" ? breaks : undefined;
+    // On a real CPU the same oops is a bug in the guest kernel, and must not be blamed on QEMU.
+    const onFlaw = options.accel === "tcg" ? markBroken : undefined;
     const console = attachSerial(await connectUnix(join(directory, "tty0")), name, onFlaw);
     const shell =
-      launch.hasShell === true
+      options.hasShell === true
         ? attachSerial(await connectUnix(join(directory, "tty1")), `${name} (ttyS1)`)
         : undefined;
     // QEMU was started with -S.
@@ -115,7 +112,7 @@ export async function launchQemu(launch: Launch): Promise<Qemu> {
       isGone,
       kill,
       wasBroken: async () => {
-        await Promise.race([exited, Bun.sleep(ENDING_MS)]);
+        await Promise.race([exited, Bun.sleep(EXIT_GRACE_MS)]);
         return isBroken;
       },
     };
@@ -127,10 +124,13 @@ export async function launchQemu(launch: Launch): Promise<Qemu> {
   }
 }
 
-/** In all, for one thing to be done. */
+/** The total number of VMs that one task may use when QEMU faults force retries. */
 export const MACHINES = 3;
 
-/** Does it on another machine for as long as QEMU broke the one before; the last outcome may be broken, too. */
+/**
+ * Repeats the attempt on a new VM while QEMU faults break it, up to MAX_VM_ATTEMPTS. The returned outcome can still be
+ * a broken one.
+ */
 export async function onAnotherMachine<T>(
   attempt: () => Promise<T>,
   { isBroken, again }: { readonly isBroken: (outcome: T) => boolean; readonly again: (outcome: T) => void },

@@ -1,4 +1,4 @@
-/** QEMU's control socket: block counters, pulling disks and links, power. */
+/** A client for QEMU's control socket (QMP), used for block counters, unplugging disks and links, and power control. */
 import type { Socket } from "node:net";
 
 export interface QmpEvent {
@@ -8,14 +8,16 @@ export interface QmpEvent {
 
 export interface Qmp {
   execute(command: string, args?: Readonly<Record<string, unknown>>, timeoutMs?: number): Promise<unknown>;
-  /** The monitor for people, for what QMP has not: `savevm`, `loadvm`. Throws when it answers with an error. */
+  /**
+   * Runs a human monitor command that QMP lacks, such as `savevm` or `loadvm`. Throws if the monitor reports an error.
+   */
   monitor(line: string, timeoutMs?: number): Promise<string>;
   waitEvent(matches: (event: QmpEvent) => boolean, timeoutMs: number): Promise<QmpEvent>;
   events(): readonly QmpEvent[];
   close(): void;
 }
 
-interface Answer {
+interface QmpMessage {
   readonly id?: number;
   readonly return?: unknown;
   readonly error?: { readonly class: string; readonly desc: string };
@@ -40,7 +42,7 @@ export async function openQmp(socket: Socket): Promise<Qmp> {
     for (let at = buffered.indexOf("\n"); at >= 0; at = buffered.indexOf("\n")) {
       const line = buffered.slice(0, at).trim();
       buffered = buffered.slice(at + 1);
-      if (line !== "") receive(JSON.parse(line) as Answer);
+      if (line !== "") receive(JSON.parse(line) as QmpMessage);
     }
   });
   const end = (): void => {
@@ -51,18 +53,18 @@ export async function openQmp(socket: Socket): Promise<Qmp> {
   socket.on("close", end);
   socket.on("error", end);
 
-  function receive(answer: Answer): void {
-    if (answer.event !== undefined) {
-      const event = { event: answer.event, data: answer.data ?? {} };
+  function receive(message: QmpMessage): void {
+    if (message.event !== undefined) {
+      const event = { event: message.event, data: message.data ?? {} };
       seen.push(event);
       for (const watcher of watchers) watcher(event);
       return;
     }
-    const waiting = answer.id === undefined ? undefined : pending.get(answer.id);
-    if (waiting === undefined || answer.id === undefined) return;
-    pending.delete(answer.id);
-    if (answer.error === undefined) waiting.resolve(answer.return);
-    else waiting.reject(new Error(`qemu: ${answer.error.class}: ${answer.error.desc}`));
+    const waiting = message.id === undefined ? undefined : pending.get(message.id);
+    if (waiting === undefined || message.id === undefined) return;
+    pending.delete(message.id);
+    if (message.error === undefined) waiting.resolve(message.return);
+    else waiting.reject(new Error(`qemu: ${message.error.class}: ${message.error.desc}`));
   }
 
   const execute: Qmp["execute"] = (command, args, timeoutMs = 30_000) => {

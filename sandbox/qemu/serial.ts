@@ -1,22 +1,22 @@
-/** One serial port of a VM: everything it printed, waiting for a line, typing into it. */
+/** Records the output of a VM's serial port, waits for patterns in it, and sends input. */
 import { createConnection, type Socket } from "node:net";
 import type { Duplex, Readable } from "node:stream";
 
 export interface ExpectOptions {
-  /** Look at everything printed so far, not only at what came after the last match. */
+  /** Searches all output so far, not only the output after the last match. */
   readonly fromStart?: boolean;
-  /** Fails at once when this is printed, e.g. a panic while waiting for a login. */
+  /** Fails immediately if this pattern appears, such as a panic while waiting for a login. */
   readonly unless?: RegExp;
 }
 
 export interface Serial {
-  /** All that was printed, without terminal escapes and carriage returns. */
+  /** Returns all output, without terminal escapes and carriage returns. */
   text(): string;
   tail(lines?: number): string;
-  /** Waits for the pattern after the last match; the failure shows the tail of the port. */
+  /** Waits for the pattern to appear after the last match. On failure, the error includes the last lines of output. */
   expect(pattern: RegExp, timeoutMs: number, options?: ExpectOptions): Promise<RegExpExecArray>;
   send(text: string): void;
-  /** Forget what was printed until now: the next `expect` sees only what comes. */
+  /** Skips the output so far, so that the next `expect` sees only new output. */
   skip(): void;
   close(): void;
 }
@@ -29,22 +29,24 @@ interface Waiter {
 const PANIC = /Kernel panic - not syncing[^\n]*/;
 
 /**
- * What QEMU's emulator (not KVM) sometimes does to a guest's kernel. No program of a guest can cause it, and no real processor
- * does it:
- *
- * - A virtual processor runs the breakpoint by which another one, patching the kernel's code (arch/x86/kernel/alternative.c,
- *   text_poke_bp), had kept it away until a moment ago. Linux then finds nobody who set it.
- * - The flags of a processor hold an operand of the instruction before. Bits 22 to 31 of EFLAGS are never set (Intel SDM 1,
- *   3.4.3), so that a kernel which prints some has not come there by itself.
+ * Matches two kernel oopses that QEMU's emulator (not KVM) sometimes causes. Neither a guest program nor a real CPU can
+ * cause them:
+ * - One virtual CPU executes a breakpoint that another CPU has just removed while patching kernel code (text_poke_bp in
+ *   arch/x86/kernel/alternative.c). Linux then finds no owner for the breakpoint.
+ * - A CPU's flags hold an operand of the previous instruction. Bits 22 to 31 of EFLAGS are never set (Intel SDM 1,
+ *   3.4.3), so a kernel that prints any of them did not get there by itself.
  */
 export const EMULATOR_FLAW = /Oops: int3: 0000 |EFLAGS: (?!00[0-3])[0-9a-f]{8}\b/;
 
-/** Said by a test whose machine was ended for it: the runner takes such a file again. */
+/** A test prints this message when an emulator fault ended its VM. The runner then retries the test file. */
 export const EMULATOR_FLAW_SAID = "QEMU broke this machine by itself: it was ended";
 
-/** Escapes may be cut by a chunk's end: `rest` is put in front of the next chunk. */
+/**
+ * Removes terminal escapes and carriage returns. An escape can span two chunks, so the caller must prepend `rest` to
+ * the next chunk.
+ */
 export function stripTerminal(input: string): { readonly text: string; readonly rest: string } {
-  // An escape that is not over yet: ESC, or ESC [ and parameters.
+  // Finds an unfinished escape at the end: ESC, or ESC [ with parameters.
   // oxlint-disable-next-line no-control-regex
   const open = /\x1b(?:\[[0-9;?]*)?$/.exec(input);
   const whole = open === null ? input : input.slice(0, open.index);
@@ -55,8 +57,8 @@ export function stripTerminal(input: string): { readonly text: string; readonly 
   return { text, rest: open === null ? "" : open[0] };
 }
 
-/** `onEmulatorFlaw` is called once. */
-export function attachSerial(socket: Readable | Duplex, name: string, onEmulatorFlaw?: () => void): Serial {
+/** Starts recording a serial port. `onEmulatorFault` is called at most once. */
+export function attachSerial(socket: Readable | Duplex, name: string, onEmulatorFault?: () => void): Serial {
   const decoder = new TextDecoder("utf-8");
   const waiters = new Set<Waiter>();
   let text = "";
@@ -70,10 +72,10 @@ export function attachSerial(socket: Readable | Duplex, name: string, onEmulator
     rest = stripped.rest;
     const before = text.length;
     text += stripped.text;
-    // The line may come in pieces, but not in small ones.
+    // The oops line can span chunks, so the search starts 100 characters before the new text.
     if (!isBroken && EMULATOR_FLAW.test(text.slice(Math.max(0, before - 100)))) {
       isBroken = true;
-      onEmulatorFlaw?.();
+      onEmulatorFault?.();
     }
     for (const waiter of waiters) if (waiter.test()) waiters.delete(waiter);
   });
@@ -144,7 +146,7 @@ export function attachSerial(socket: Readable | Duplex, name: string, onEmulator
   };
 }
 
-/** QEMU makes its sockets a moment after it was started. */
+/** Connects to a Unix socket with retries, because QEMU creates its sockets shortly after it starts. */
 export async function connectUnix(path: string, timeoutMs = 20_000, isGone = (): boolean => false): Promise<Socket> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {

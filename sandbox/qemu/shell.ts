@@ -1,6 +1,6 @@
 /**
- * A root shell for tests on the second serial port: of an image built with `--dev-shell` (bash on a terminal), or of
- * the mini guest.
+ * A root shell for tests on the second serial port. It works with an image built with `--dev-shell` (bash on a
+ * terminal) and with the mini guest.
  */
 import type { Serial } from "./serial.ts";
 
@@ -11,15 +11,18 @@ export interface ShellResult {
 }
 
 export interface Shell {
-  /** Until the guest's shell answers; again after each reboot. */
+  /** Waits until the guest's shell responds. Call this again after each reboot. */
   waitReady(timeoutMs: number): Promise<void>;
-  /** Runs a script by sh with no input; the exit status is that of its last command. */
+  /** Runs a script with sh and no input. The exit code is that of its last command. */
   run(script: string, timeoutMs?: number): Promise<ShellResult>;
-  /** As `run`, but a failure throws with all it printed; gives stdout without the last newline. */
+  /**
+   * Runs a script and returns its stdout without the final newline. If the script fails, throws an error with all its
+   * output.
+   */
   must(script: string, timeoutMs?: number): Promise<string>;
 }
 
-/** Completes a shell with the `must` that belongs to its `run`. */
+/** Adds a `must` method that calls the shell's `run` and throws on failure. */
 export const withMust = (name: string, shell: Omit<Shell, "must">): Shell => ({
   ...shell,
   must: async (script, timeoutMs) => {
@@ -30,8 +33,8 @@ export const withMust = (name: string, shell: Omit<Shell, "must">): Shell => ({
   },
 });
 
-/** The tty's buffer is 4096 bytes and nothing holds the sender back: longer scripts go in pieces. */
-const PIECE = 1500;
+/** The tty buffer holds 4096 bytes and there is no flow control, so longer scripts are sent in chunks. */
+const CHUNK_LENGTH = 1500;
 
 export function attachShell(serial: Serial, name: string): Shell {
   let last: Promise<unknown> = Promise.resolve();
@@ -41,7 +44,7 @@ export function attachShell(serial: Serial, name: string): Shell {
     const id = `t${process.pid}x${++counter}`;
     serial.skip();
     const from = serial.text().length;
-    // The sum keeps an echoed command line from passing for its answer.
+    // The shell has to evaluate the sum, so an echo of the command line cannot be mistaken for the response.
     serial.send(`${line}\necho; echo "${id}:$((40+2)):$rc:"\n`);
     const match = await serial.expect(new RegExp(`\\n${id}:42:(\\d*):`), timeoutMs);
     return `${match[1] ?? ""}\n${serial.text().slice(from, match.index)}`;
@@ -49,21 +52,24 @@ export function attachShell(serial: Serial, name: string): Shell {
 
   async function runNow(script: string, timeoutMs: number): Promise<ShellResult> {
     const encoded = Buffer.from(script).toString("base64");
-    for (let at = 0; at < encoded.length || at === 0; at += PIECE)
-      await exchange(`printf %s '${encoded.slice(at, at + PIECE)}' ${at === 0 ? ">" : ">>"}/run/.t64; rc=$?`, 30_000);
-    const answer = await exchange(
+    for (let at = 0; at < encoded.length || at === 0; at += CHUNK_LENGTH)
+      await exchange(
+        `printf %s '${encoded.slice(at, at + CHUNK_LENGTH)}' ${at === 0 ? ">" : ">>"}/run/.t64; rc=$?`,
+        30_000,
+      );
+    const response = await exchange(
       "base64 -d </run/.t64 >/run/.t; sh /run/.t >/run/.to 2>/run/.te </dev/null; rc=$?; " +
         "echo '<<'; base64 </run/.to; echo '--'; base64 </run/.te; echo '>>'",
       timeoutMs,
     );
-    const [code = "", ...rest] = answer.split("\n");
+    const [code = "", ...rest] = response.split("\n");
     const body = /<<\n([\s\S]*)--\n([\s\S]*)>>/.exec(rest.join("\n"));
-    if (body === null || code === "") throw new Error(`${name}: the shell answered something else:\n${answer}`);
+    if (body === null || code === "") throw new Error(`${name}: the shell answered something else:\n${response}`);
     const decode = (text = ""): string => Buffer.from(text.replaceAll(/\s/g, ""), "base64").toString();
     return { exitCode: Number(code), stdout: decode(body[1]), stderr: decode(body[2]) };
   }
 
-  /** One command at a time: the port is one stream. */
+  /** Runs commands one at a time, because the serial port is a single stream. */
   function queue<T>(work: () => Promise<T>): Promise<T> {
     const next = last.then(work, work);
     last = next.catch(() => undefined);
@@ -78,7 +84,7 @@ export function attachShell(serial: Serial, name: string): Shell {
         const deadline = performance.now() + timeoutMs;
         for (;;) {
           try {
-            // No echo, no line limit, no carriage returns.
+            // Turns off echo, the line length limit and carriage returns.
             await exchange("stty raw -echo 2>/dev/null; PS1=; rc=0", 2000);
             return;
           } catch (error) {

@@ -1,22 +1,22 @@
-/** A TPM 2 of software for one start of a machine; its state in `directory` stays, as a real one's does. */
+/** Runs a software TPM 2 (swtpm) for one start of a VM. Its state persists in `directory`, like that of a real TPM. */
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 export interface Tpm {
   readonly socket: string;
-  /** swtpm ends by itself with QEMU; this is for a QEMU that never came up. */
+  /** Stops swtpm. It normally exits with QEMU, so this matters only if QEMU never started. */
   stop(): void;
 }
 
-const STARTED_MS = 10_000;
+const START_TIMEOUT_MS = 10_000;
 
-/** Before each start of QEMU: it ends when that does. */
-export async function startTpm(directory: string, run: string): Promise<Tpm> {
-  // swtpm changes its working directory: relative paths would be taken as from there.
+/** Starts swtpm. Call this before each start of QEMU, because swtpm exits when QEMU does. */
+export async function startTpm(directory: string, runtimeDirectory: string): Promise<Tpm> {
+  // swtpm changes its working directory, so it needs absolute paths.
   const state = resolve(directory);
   mkdirSync(state, { recursive: true });
-  const socket = join(resolve(run), "swtpm.sock");
-  const pidFile = join(resolve(run), "swtpm.pid");
+  const socket = join(resolve(runtimeDirectory), "swtpm.sock");
+  const pidFile = join(resolve(runtimeDirectory), "swtpm.pid");
   rmSync(socket, { force: true });
   const argv = ["swtpm", "socket", "--tpm2", "--tpmstate", `dir=${state}`, "--ctrl", `type=unixio,path=${socket}`];
   const swtpm = Bun.spawn([...argv, "--flags", "startup-clear", "--daemon", "--pid", `file=${pidFile}`], {
@@ -26,7 +26,7 @@ export async function startTpm(directory: string, run: string): Promise<Tpm> {
   });
   const [stderr, exitCode] = await Promise.all([swtpm.stderr.text(), swtpm.exited]);
   if (exitCode !== 0) throw new Error(`swtpm did not start: exit ${exitCode}\n${stderr}`);
-  const deadline = performance.now() + STARTED_MS;
+  const deadline = performance.now() + START_TIMEOUT_MS;
   while (!existsSync(socket) || !existsSync(pidFile)) {
     if (performance.now() > deadline) throw new Error("swtpm made no socket");
     await Bun.sleep(20);
@@ -36,7 +36,7 @@ export async function startTpm(directory: string, run: string): Promise<Tpm> {
     socket,
     stop() {
       try {
-        // Only while it still is that program.
+        // The PID may have been reused, so check that it still belongs to swtpm.
         if (readFileSync(`/proc/${pid}/comm`, "utf8").trim() === "swtpm") process.kill(pid, "SIGTERM");
       } catch {
         // The process is gone.

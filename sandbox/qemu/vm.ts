@@ -1,4 +1,4 @@
-/** Starting and steering one virtual machine. Whatever is started here ends with the test, by its process id. */
+/** Starts and controls one VM. Every process started here is killed by PID when the test ends. */
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -15,37 +15,37 @@ import { startTpm } from "./tpm.ts";
 export interface Vm {
   readonly name: string;
   readonly pid: number;
-  /** ttyS0. */
+  /** The serial console on ttyS0. */
   readonly console: Serial;
-  /** Root shell on ttyS1; throws when started with `shell: false`. */
+  /** The root shell on ttyS1. Accessing it throws if the VM was started with `shell: false`. */
   readonly shell: Shell;
   readonly qmp: Qmp;
   readonly consoleLog: string;
-  /** Where on this host a forwarded guest port is. */
+  /** Returns the host port to which a guest port is forwarded. */
   port(guest: number): number;
-  /** Image path of a disk. */
+  /** Returns the path of a disk's image. */
   diskPath(serial: string): string;
-  /** Write requests that reached the disk since the machine started, flushes and discards not counted. */
+  /** Returns the number of write requests to the disk since the VM started, excluding flushes and discards. */
   writeCount(serial: string): Promise<number>;
-  /** Pulls the disk out and waits until the guest let it go. */
+  /** Hot-unplugs the disk and waits until the guest has released it. */
   pull(serial: string): Promise<void>;
-  /** Puts a pulled disk back, with what was on it. */
+  /** Plugs an unplugged disk in again, with its data intact. */
   plug(serial: string): Promise<void>;
   setLink(isUp: boolean, card?: "nic0" | "nic1" | `card${number}`): Promise<void>;
-  /** The reset button. */
+  /** Presses the reset button. */
   reset(): Promise<void>;
-  /** The power button: ACPI. */
+  /** Presses the ACPI power button. */
   powerdown(): Promise<void>;
   pause(): Promise<void>;
   resume(): Promise<void>;
-  /** Needs every writable disk to be qcow2. */
+  /** Saves a VM snapshot. Every writable disk must be qcow2. */
   saveSnapshot(tag: string): Promise<void>;
   loadSnapshot(tag: string): Promise<void>;
-  /** Until QEMU ends by itself (guest power-off, or its reboot with `isRebootExit`). */
+  /** Waits until QEMU exits because the guest powered off, or rebooted with `isRebootExit` set. */
   waitExit(timeoutMs: number): Promise<void>;
-  /** SIGKILL: what a power cut is for a disk without a volatile cache. */
+  /** Kills QEMU with SIGKILL. For a disk without a volatile cache, this is the same as a power loss. */
   kill(): Promise<void>;
-  /** Ends QEMU (disks are flushed) and drops its temporary files. */
+  /** Stops QEMU, which flushes the disks, and deletes the VM's temporary files. */
   stop(): Promise<void>;
 }
 
@@ -53,7 +53,7 @@ export const LOG_DIRECTORY = join(import.meta.dir, "../../out/vm-logs");
 
 let starts = 0;
 
-/** Runs `use` on a started machine and always ends it. */
+/** Starts a VM, runs `use` on it, and always stops the VM afterwards. */
 export async function withVm<T>(options: VmOptions, use: (vm: Vm) => Promise<T>): Promise<T> {
   const vm = await startVm(options);
   try {
@@ -75,8 +75,8 @@ export async function startVm(options: VmOptions): Promise<Vm> {
   for (const guest of options.forwards ?? []) ports.set(guest, options.hostPorts?.[guest] ?? (await freePort()));
   const { sharedLog } = options;
   if (sharedLog !== undefined) writeFileSync(sharedLog.log, "");
-  const diskPaths = disks.map((disk, index) => sharedLog?.path ?? diskImage(disk, index, directory));
-  const firmware = options.firmware === "ovmf" ? ovmf(options, directory) : {};
+  const diskPaths = disks.map((disk, index) => sharedLog?.path ?? prepareDiskImage(disk, index, directory));
+  const firmware = options.firmware === "ovmf" ? prepareOvmf(options, directory) : {};
   const tpm = options.tpm === undefined ? undefined : await startTpm(options.tpm, directory);
   const argv = qemuArgv(options, {
     accel,
@@ -196,7 +196,7 @@ interface BlockStats {
   readonly stats: { readonly wr_operations: number };
 }
 
-function diskImage(disk: DiskOptions, index: number, directory: string): string {
+function prepareDiskImage(disk: DiskOptions, index: number, directory: string): string {
   const path = disk.path ?? join(directory, `disk${index}.raw`);
   if (disk.path === undefined) {
     if (disk.sizeMiB === undefined) throw new Error(`disk ${disk.serial} has neither path nor sizeMiB`);
@@ -207,14 +207,17 @@ function diskImage(disk: DiskOptions, index: number, directory: string): string 
   return path;
 }
 
-function ovmf(options: VmOptions, directory: string): { readonly firmwareCode: string; readonly firmwareVars: string } {
+function prepareOvmf(
+  options: VmOptions,
+  directory: string,
+): { readonly firmwareCode: string; readonly firmwareVars: string } {
   const share = "/usr/share/OVMF";
   const firmwareVars = options.firmwareVars ?? join(directory, "vars.fd");
   if (!existsSync(firmwareVars)) copyFileSync(`${share}/OVMF_VARS_4M.fd`, firmwareVars);
   return { firmwareCode: `${share}/OVMF_CODE_4M.fd`, firmwareVars };
 }
 
-/** Free at this moment; nothing else on the machine should take it before QEMU does. */
+/** Returns a TCP port that is free now. The port is not reserved, so another process could take it before QEMU does. */
 export async function freePort(): Promise<number> {
   const server = createServer();
   const { promise, resolve, reject } = Promise.withResolvers<number>();

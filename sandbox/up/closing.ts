@@ -1,13 +1,13 @@
-/** Pure: what `./dev up` says at its end, of the k0s that the machine really runs. */
+/** Formats the summary that `./dev up` prints at the end, which names the k0s that the VM actually runs. */
 import type { Machine } from "./machine.ts";
 
 export interface Closing {
   readonly machine: Pick<Machine, "apiPort" | "pid" | "k0s">;
-  /** As cctl shows it. */
+  /** The output of `cctl status`. */
   readonly status: string;
-  /** As kubectl shows them; the stand-in has none worth showing. */
+  /** The output of `kubectl get nodes`. It is undefined with the simulator, which has no nodes worth showing. */
   readonly nodes: string | undefined;
-  /** As they are typed. */
+  /** Paths and commands in the form that the user should type. */
   readonly paths: Readonly<Record<"store" | "cctl" | "document" | "kubectl", string>>;
 }
 

@@ -18,13 +18,13 @@ export const MAX_NODES = 9;
 const directory = join(folder, "containers");
 const recordFile = join(directory, "running.json");
 
-/** A PID may be reused, so a process is known by its start time too. */
+/** A PID can be reused, so a process is also identified by its start time. */
 interface RecordedProcess {
   readonly pid: number;
   readonly startTime: string;
 }
 
-interface Running {
+interface ContainerRecord {
   readonly network: readonly RecordedProcess[];
   readonly sockets: string;
   readonly nodes: readonly (RecordedProcess & { readonly directory: string })[];
@@ -38,11 +38,11 @@ function recordProcess(pid: number): RecordedProcess {
 const isAlive = ({ pid, startTime }: RecordedProcess): boolean =>
   startTime !== "" && recordProcess(pid).startTime === startTime;
 
-const readRunning = (): Running | undefined =>
-  existsSync(recordFile) ? (JSON.parse(readFileSync(recordFile, "utf8")) as Running) : undefined;
+const readContainerRecord = (): ContainerRecord | undefined =>
+  existsSync(recordFile) ? (JSON.parse(readFileSync(recordFile, "utf8")) as ContainerRecord) : undefined;
 
-function writeRunning(network: Network, nodes: readonly ContainerNode[]): void {
-  const running: Running = {
+function writeContainerRecord(network: Network, nodes: readonly ContainerNode[]): void {
+  const running: ContainerRecord = {
     network: network.pids.map(recordProcess),
     sockets: network.sockets,
     nodes: nodes.map((node) => ({ ...recordProcess(node.launcherPid() ?? 0), directory: node.directory })),
@@ -50,11 +50,11 @@ function writeRunning(network: Network, nodes: readonly ContainerNode[]): void {
   writeFileSync(recordFile, JSON.stringify(running));
 }
 
-export const containersAreRunning = (): boolean => readRunning()?.nodes.some(isAlive) === true;
+export const containersAreRunning = (): boolean => readContainerRecord()?.nodes.some(isAlive) === true;
 
 /** Stops the nodes and deletes their data. Returns whether any was running. */
 export async function stopContainers(): Promise<boolean> {
-  const [running, wasRunning] = [readRunning(), containersAreRunning()];
+  const [running, wasRunning] = [readContainerRecord(), containersAreRunning()];
   if (running !== undefined) {
     const cut = running.nodes.map((node) => cutPower(node.directory, () => (isAlive(node) ? node.pid : undefined)));
     await Promise.all(cut);
@@ -65,8 +65,11 @@ export async function stopContainers(): Promise<boolean> {
   return wasRunning;
 }
 
-/** One node stands alone. Two have one controller, because two would tolerate no failure; more have three. */
-function membersOf(count: number): readonly Member[] {
+/**
+ * Assigns the roles. One node is a single-node cluster. Two nodes get one controller, because two controllers tolerate
+ * no failure either. Larger clusters get three.
+ */
+function planMembers(count: number): readonly Member[] {
   const controllers = count < 3 ? 1 : 3;
   const controllerRole = count === 1 ? "single" : "controller+worker";
   return Array.from({ length: count }, (_, index) => ({
@@ -112,7 +115,7 @@ async function waitUntilReady(founder: ContainerNode, count: number): Promise<st
   return await until("every node is Ready", listReady, { limitMs: IN_SERVICE_MS, everyMs: 1000 });
 }
 
-function closingText(k0s: TestK0s, table: string): string {
+function formatSummary(k0s: TestK0s, table: string): string {
   const short = (path: string): string => relative(process.cwd(), path);
   const program = k0s.program?.startsWith(process.cwd()) === true ? short(k0s.program) : k0s.program;
   const kubectl = program === undefined ? "" : `  ${program} kubectl --kubeconfig ${short(kubeconfig)} get pods -A\n`;
@@ -131,8 +134,8 @@ Each node's document and console log are in ${short(directory)}/NAME.
 `;
 }
 
-export async function startContainers(count: number, choice: K0sChoice): Promise<void> {
-  const k0s = chooseTestK0s(choice, say);
+export async function startContainers(count: number, k0sOptions: K0sChoice): Promise<void> {
+  const k0s = chooseTestK0s(k0sOptions, say);
   say(`building the image with ${k0s.name}`);
   await must([process.execPath, "iso/compile.ts"]);
   const built = await buildContainerImage(k0s, "shown");
@@ -142,13 +145,13 @@ export async function startContainers(count: number, choice: K0sChoice): Promise
   say(`the image is built; starting ${count === 1 ? "one node" : `${count} nodes`}`);
   const hasInternet = k0s.isReal && k0s.images === undefined;
   const network = await openNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: true });
-  const members = membersOf(count);
+  const members = planMembers(count);
   const nodes = members.map(({ name, number }) =>
     createNode({ name, number, directory: join(directory, name), root, images: k0s.images, network, isDetached: true }),
   );
   // `start` spawns its process before it waits, so the record is complete even if this program is interrupted.
   const started = nodes.map((node) => node.start());
-  writeRunning(network, nodes);
+  writeContainerRecord(network, nodes);
   await Promise.all([...started, must([cctl, "pki", "init", "--name", "dev"])]);
   await provision(network, members, nodes);
   const [founder] = nodes as [ContainerNode];
@@ -156,5 +159,5 @@ export async function startContainers(count: number, choice: K0sChoice): Promise
   const server = `127.0.0.1:${await network.forward(count < 3 ? founder.address : VIRTUAL_IP, 6443)}`;
   await must([cctl, "kubeconfig", founder.name, "--server", server, "--to", kubeconfig, "--force"]);
   say("ready");
-  process.stdout.write(closingText(k0s, table));
+  process.stdout.write(formatSummary(k0s, table));
 }

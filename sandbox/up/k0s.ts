@@ -1,4 +1,4 @@
-/** Which k0s the machine of `./dev up` runs: the real one where it can be had, else the tests' stand-in. */
+/** Chooses the k0s for the `./dev up` VM: the real one if it is available, otherwise the simulator. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { getK0s } from "../../iso/build/k0s.ts";
@@ -6,75 +6,75 @@ import { BuildError } from "../../iso/build/run.ts";
 import { parseVersion } from "../../k0s/parse.ts";
 
 export interface ChosenK0s {
-  /** Arguments of iso/build.ts. */
+  /** The arguments for iso/build.ts. */
   readonly argv: readonly string[];
-  /** Where the real one is on this host: it brings kubectl along. Of the stand-in: nothing. */
+  /** The host path of the real k0s binary, which also provides kubectl. It is undefined for the simulator. */
   readonly program?: string;
-  /** For people. */
+  /** A human-readable description. */
   readonly name: string;
 }
 
 export interface Choosing {
-  /** The value of `--k0s`: `sim`, or a file. Without it the release is tried. */
+  /** The value of `--k0s`: `sim` or a file path. If undefined, the release is downloaded. */
   readonly given: string | undefined;
-  /** Free on this host. */
+  /** The free memory on the host. */
   readonly memoryMiB: number;
   readonly limitSeconds?: number;
-  /** Instead of the project's own. */
+  /** Overrides the base URL of k0s releases. */
   readonly releases?: string;
   readonly cache?: string;
 }
 
 const repository = join(import.meta.dir, "../..");
-const LIMIT_SECONDS = 60;
-const VERSION_MS = 20_000;
-/** The memory of a machine with all of Kubernetes. */
+const DOWNLOAD_TIMEOUT_SECONDS = 60;
+const VERSION_TIMEOUT_MS = 20_000;
+/** The memory that a VM needs to run real Kubernetes. */
 export const REAL_MEMORY_MIB = 6144;
 
-const STAND_IN: ChosenK0s = {
+const SIMULATOR: ChosenK0s = {
   argv: ["--k0s", "sim"],
   name: "a STAND-IN for k0s, made for tests: it is not Kubernetes and runs nothing",
 };
 
-/** `say` is told why it is not the real one, when nobody asked for the stand-in. */
-export function chooseK0s(choosing: Choosing, say: (text: string) => void): ChosenK0s {
-  const { given, memoryMiB, limitSeconds = LIMIT_SECONDS } = choosing;
-  if (given === "sim") return STAND_IN;
-  const isSmall = memoryMiB < REAL_MEMORY_MIB;
+/** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `say`. */
+export function chooseK0s(options: Choosing, say: (text: string) => void): ChosenK0s {
+  const { given, memoryMiB, limitSeconds = DOWNLOAD_TIMEOUT_SECONDS } = options;
+  if (given === "sim") return SIMULATOR;
+  const isLowOnMemory = memoryMiB < REAL_MEMORY_MIB;
   const memory = `k0s wants ${REAL_MEMORY_MIB} MiB of memory for its machine, and ${memoryMiB} are free here`;
   if (given !== undefined) {
-    if (isSmall) throw new Error(`${memory}; --k0s sim takes a stand-in that does with less`);
-    return fromFile(resolve(given));
+    if (isLowOnMemory) throw new Error(`${memory}; --k0s sim takes a stand-in that does with less`);
+    return chooseK0sFile(resolve(given));
   }
-  if (isSmall) {
+  if (isLowOnMemory) {
     say(memory);
-    return STAND_IN;
+    return SIMULATOR;
   }
   try {
     const { tree } = getK0s({
       source: "download",
       repository,
-      cache: choosing.cache ?? join(repository, "out/cache"),
+      cache: options.cache ?? join(repository, "out/cache"),
       work: join(repository, "out/work", String(process.pid)),
       limitSeconds,
-      ...(choosing.releases === undefined ? {} : { releases: choosing.releases }),
+      ...(options.releases === undefined ? {} : { releases: options.releases }),
     });
     return { argv: ["--k0s", "download"], program: join(tree, "usr/bin/k0s"), name: "k0s as it was released" };
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     const [why] = error.message.split("\n");
     say(`k0s can't be downloaded here (${why}); --k0s PATH takes it from a file`);
-    return STAND_IN;
+    return SIMULATOR;
   }
 }
 
-function fromFile(path: string): ChosenK0s {
+function chooseK0sFile(path: string): ChosenK0s {
   if (!existsSync(path)) throw new Error(`--k0s ${path}: no such file`);
   let printed = "";
   try {
-    printed = Bun.spawnSync([path, "version"], { stdin: "ignore", timeout: VERSION_MS }).stdout.toString();
+    printed = Bun.spawnSync([path, "version"], { stdin: "ignore", timeout: VERSION_TIMEOUT_MS }).stdout.toString();
   } catch {
-    // Not a program of this machine.
+    // The file cannot be executed on this host; the version check below reports that.
   }
   const version = parseVersion(printed);
   if (!version.ok) throw new Error(`--k0s ${path} is no k0s for this machine: \`${path} version\` names no version`);

@@ -1,4 +1,4 @@
-/** The Kubernetes on the machine of `./dev up`, asked from here with the kubectl that the real k0s brings along. */
+/** Queries Kubernetes on the `./dev up` VM from the host, with the kubectl that is built into the real k0s. */
 import { join } from "node:path";
 import { folder, type Machine } from "./machine.ts";
 import { cctl, run, waitFor } from "./progress.ts";
@@ -6,22 +6,25 @@ import { cctl, run, waitFor } from "./progress.ts";
 export const kubeconfig = join(folder, "kubeconfig");
 const LIMIT_SECONDS = 900;
 
-/** Its nodes, as kubectl shows them, or why not: the machine runs on all the same. Undefined on the stand-in. */
+/**
+ * Returns the output of `kubectl get nodes`, or the reason why it failed; a failure does not stop the VM. Returns
+ * undefined with the simulator.
+ */
 export async function showNodes({ k0s, kubePort }: Machine): Promise<string | undefined> {
   const { program } = k0s;
   if (program === undefined) return undefined;
   const server = `127.0.0.1:${kubePort}`;
-  const got = await run([cctl, "kubeconfig", "node1", "--server", server, "--to", kubeconfig, "--force"]);
-  if (got.status !== 0) return `no kubeconfig was to be had: cctl exited with ${got.status}`;
-  const untilMs = performance.now() + LIMIT_SECONDS * 1000;
-  const registered = async (): Promise<string> => {
+  const exported = await run([cctl, "kubeconfig", "node1", "--server", server, "--to", kubeconfig, "--force"]);
+  if (exported.status !== 0) return `no kubeconfig was to be had: cctl exited with ${exported.status}`;
+  const deadlineMs = performance.now() + LIMIT_SECONDS * 1000;
+  const waitForRegistration = async (): Promise<string> => {
     for (;;) {
-      const ran = await run([program, "kubectl", "--kubeconfig", kubeconfig, "get", "nodes"], "quiet");
-      // Without a node the table has not even a head.
-      if (ran.status === 0 && ran.out.trim() !== "") return ran.out;
-      if (performance.now() > untilMs) return `none after ${LIMIT_SECONDS} s; kubectl exited with ${ran.status}`;
+      const result = await run([program, "kubectl", "--kubeconfig", kubeconfig, "get", "nodes"], "quiet");
+      // Until a node has registered, kubectl prints nothing, not even the table header.
+      if (result.status === 0 && result.out.trim() !== "") return result.out;
+      if (performance.now() > deadlineMs) return `none after ${LIMIT_SECONDS} s; kubectl exited with ${result.status}`;
       await Bun.sleep(4_000);
     }
   };
-  return waitFor("its node in the cluster", LIMIT_SECONDS, registered(), () => "");
+  return waitFor("its node in the cluster", LIMIT_SECONDS, waitForRegistration(), () => "");
 }

@@ -1,4 +1,4 @@
-/** The virtual machine of `./dev up`: unlike those of the tests it outlives the program that started it. */
+/** Manages the `./dev up` VM. Unlike a test VM, it keeps running after the process that started it exits. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
@@ -11,29 +11,29 @@ import { freePort } from "../qemu/vm.ts";
 import { type ChosenK0s, REAL_MEMORY_MIB } from "./k0s.ts";
 
 export const folder = join(import.meta.dir, "../../out/up");
-const record = join(folder, "machine.json");
+const recordFile = join(folder, "machine.json");
 
 export interface Machine {
   readonly pid: number;
-  /** Sockets. Short, because a socket's path ends after 107 bytes. */
+  /** The directory for QEMU's sockets. Its path is short because socket paths are limited to 107 bytes. */
   readonly directory: string;
-  /** On 127.0.0.1, forwarded to the API. */
+  /** The port on 127.0.0.1 that is forwarded to Corium's API. */
   readonly apiPort: number;
-  /** The same for the API of Kubernetes. */
+  /** The port on 127.0.0.1 that is forwarded to the Kubernetes API. */
   readonly kubePort: number;
   readonly k0s: ChosenK0s;
   readonly consoleLog: string;
 }
 
-/** The recorded machine, when its process still is ours and runs. */
+/** Returns the recorded VM if its QEMU process is still running. */
 export function runningMachine(): Machine | undefined {
-  if (!existsSync(record)) return undefined;
-  const machine = JSON.parse(readFileSync(record, "utf8")) as Machine;
-  return isOurs(machine) ? machine : undefined;
+  if (!existsSync(recordFile)) return undefined;
+  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as Machine;
+  return isRecordedProcessAlive(machine) ? machine : undefined;
 }
 
-/** A pid may be somebody else's by now. */
-function isOurs({ pid, directory }: Machine): boolean {
+/** Checks the command line too, because another process may have reused the PID. */
+function isRecordedProcessAlive({ pid, directory }: Machine): boolean {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(directory);
   } catch {
@@ -46,16 +46,17 @@ export interface Started {
   readonly qemu: Qemu;
 }
 
-/** The real k0s brings all of Kubernetes along, and what runs on it. */
+/** The real k0s needs space for all of Kubernetes and its workloads. */
 const SIZES = {
   real: { memoryMiB: REAL_MEMORY_MIB, systemMiB: 10_240, dataMiB: 10_240 },
   standIn: { memoryMiB: 2048, systemMiB: 6144, dataMiB: 1024 },
 } as const;
 
 /**
- * `install`: empty disks, and the process ends when the machine restarts. `run`: the disks as that left them. QEMU keeps
- * what it translated over a restart, and then each byte that is written over it costs a microsecond: loading a kernel
- * takes forty seconds instead of five. So the machine is switched on anew.
+ * Starts the VM. In the `install` phase the disks are empty and QEMU exits when the guest reboots. The `run` phase
+ * boots the installed disks.
+ * A new QEMU process is used instead of a reboot because QEMU keeps its translated code across reboots. Each byte
+ * written over that code then costs a microsecond, so loading a kernel takes forty seconds instead of five.
  */
 export async function startMachine(iso: string, phase: "install" | "run", k0s: ChosenK0s): Promise<Started> {
   mkdirSync(folder, { recursive: true });
@@ -92,7 +93,7 @@ export async function startMachine(iso: string, phase: "install" | "run", k0s: C
     [6443, kubePort],
   ]);
   const argv = qemuArgv(options, { accel, directory, consoleLog, diskPaths, ports });
-  const machineOf = (pid: number): Machine => ({ pid, directory, apiPort, kubePort, k0s, consoleLog });
+  const describeVm = (pid: number): Machine => ({ pid, directory, apiPort, kubePort, k0s, consoleLog });
   const qemu = await launchQemu({
     name: options.name,
     argv,
@@ -100,22 +101,22 @@ export async function startMachine(iso: string, phase: "install" | "run", k0s: C
     log: join(folder, "qemu.log"),
     accel,
     isDetached: true,
-    onStarted: (pid) => writeFileSync(record, `${JSON.stringify(machineOf(pid))}\n`),
+    onStarted: (pid) => writeFileSync(recordFile, `${JSON.stringify(describeVm(pid))}\n`),
   });
-  return { machine: machineOf(qemu.pid), qemu };
+  return { machine: describeVm(qemu.pid), qemu };
 }
 
-/** Its disks are free for the next one. */
+/** Waits until QEMU has exited and released the disks, then removes its socket directory. */
 export async function ended(machine: Machine): Promise<void> {
-  while (isOurs(machine)) await Bun.sleep(100);
+  while (isRecordedProcessAlive(machine)) await Bun.sleep(100);
   rmSync(machine.directory, { recursive: true, force: true });
 }
 
-/** Whether there was one to stop. */
+/** Kills the VM and deletes its disks and credentials. Returns whether it was running. */
 export function stopMachine(): boolean {
-  if (!existsSync(record)) return false;
-  const machine = JSON.parse(readFileSync(record, "utf8")) as Machine;
-  const isRunning = isOurs(machine);
+  if (!existsSync(recordFile)) return false;
+  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as Machine;
+  const isRunning = isRecordedProcessAlive(machine);
   if (isRunning) process.kill(machine.pid, "SIGKILL");
   rmSync(machine.directory, { recursive: true, force: true });
   for (const name of ["machine.json", "system.raw", "data-a.raw", "data-b.raw", "cctl", "kubeconfig"]) {
@@ -124,7 +125,7 @@ export function stopMachine(): boolean {
   return isRunning;
 }
 
-/** The terminal becomes the machine's serial line until ctrl-] is pressed. */
+/** Connects the terminal to the VM's serial console until ctrl-] is pressed. */
 export async function attachConsole({ directory }: Machine): Promise<void> {
   const socket = connect(join(directory, "tty0"));
   const { promise: closed, resolve } = Promise.withResolvers<void>();

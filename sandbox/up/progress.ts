@@ -1,20 +1,23 @@
-/** What `./dev up` says meanwhile, and the programs that it runs. */
+/** Prints the progress of `./dev up` and runs its subprocesses. */
 import { join } from "node:path";
 import { folder } from "./machine.ts";
 
 export const repository = join(import.meta.dir, "../..");
 export const store = join(folder, "cctl");
 export const cctl = join(repository, "out/cctl");
-const beganMs = performance.now();
+const startedMs = performance.now();
 
 export function say(text: string): void {
-  const seconds = Math.round((performance.now() - beganMs) / 1000);
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
   process.stderr.write(
     `${process.stderr.isTTY === true ? "\r\u001b[K" : ""}${String(seconds).padStart(4)}s  ${text}\n`,
   );
 }
 
-/** Says what is waited for, once; on a terminal also how long already and the machine's last line. */
+/**
+ * Awaits `work` and prints once what it is waiting for. On a terminal it also shows the elapsed time and the VM's last
+ * console line.
+ */
 export async function waitFor<T>(
   what: string,
   limitSeconds: number,
@@ -41,12 +44,12 @@ export interface Ran {
   readonly out: string;
 }
 
-export async function run(argv: readonly string[], shown: "shown" | "quiet" = "shown"): Promise<Ran> {
+export async function run(argv: readonly string[], stderrMode: "shown" | "quiet" = "shown"): Promise<Ran> {
   const child = Bun.spawn([...argv], {
     cwd: repository,
     stdin: "ignore",
     stdout: "pipe",
-    stderr: shown === "shown" ? "inherit" : "ignore",
+    stderr: stderrMode === "shown" ? "inherit" : "ignore",
     env: { ...process.env, CORIUM_DIR: store },
   });
   const out = await child.stdout.text();
@@ -54,7 +57,8 @@ export async function run(argv: readonly string[], shown: "shown" | "quiet" = "s
 }
 
 export async function must(argv: readonly string[]): Promise<string> {
-  const ran = await run(argv);
-  if (ran.status !== 0) throw new Error(`${argv.slice(0, 3).join(" ")} … exited with ${ran.status}\n${ran.out}`);
-  return ran.out;
+  const result = await run(argv);
+  if (result.status !== 0)
+    throw new Error(`${argv.slice(0, 3).join(" ")} … exited with ${result.status}\n${result.out}`);
+  return result.out;
 }

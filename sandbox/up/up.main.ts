@@ -1,6 +1,6 @@
 /**
- * `./dev up`: a virtual machine boots the ISO, installs itself, reboots, is claimed with the code from its serial
- * console, and becomes a node. Everything goes the way a person would go; nothing reaches into the machine.
+ * `./dev up`: a VM boots the ISO, installs itself, reboots, is claimed with the code from its serial console, and
+ * becomes a node. Every step is one that a user would take; nothing accesses the VM's internals.
  */
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { freemem } from "node:os";
@@ -59,7 +59,7 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
   say(`building the ISO with this document and ${k0s.name}`);
   const argv = [process.execPath, "iso/build.ts", ...k0s.argv, "--config", document];
   argv.push("--args", TIME_SERVER_ARGUMENT, "--out", folder);
-  // Its own progress is what a person wants to see meanwhile.
+  // The build's output is passed through, so that the user sees its progress.
   const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "inherit", stderr: "inherit" });
   if ((await child.exited) !== 0) throw new Error("the image was not built");
   const isos = readdirSync(folder).filter((name) => name.endsWith(".iso"));
@@ -68,21 +68,21 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
   return join(folder, newest);
 }
 
-async function up(given: string | undefined): Promise<void> {
-  const present = runningMachine();
-  if (present !== undefined) {
+async function up(k0sOption: string | undefined): Promise<void> {
+  const runningVm = runningMachine();
+  if (runningVm !== undefined) {
     say("it runs already; ./dev up --stop ends it");
-    return printNext(present);
+    return printSummary(runningVm);
   }
   stopMachine();
-  const k0s = chooseK0s({ given, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, say);
+  const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, say);
   if (k0s.program !== undefined && (await chooseAccel()) !== "kvm") {
     say("without KVM the real k0s is emulated, and needs about 20 minutes to start");
     say("`./dev up --container` skips the installation and starts it in under a minute");
   }
   const iso = await buildIso(k0s);
   say("booting it on a virtual machine: one empty system disk, two empty data disks");
-  // Until this program ends, which is when the node is in service.
+  // The NTP server runs until this process exits, which happens once the node is in service.
   await serveTime();
   const attempt = (): Promise<Machine | BrokenMachine> =>
     bringUp(iso, k0s).catch((error: unknown) => {
@@ -97,11 +97,14 @@ async function up(given: string | undefined): Promise<void> {
     },
   });
   if (machine instanceof BrokenMachine) throw machine;
-  await printNext(machine);
+  await printSummary(machine);
 }
 
-/** One reader at a time: ./dev console wants the line. What went wrong is told with the end of the console. */
-async function watching<T>({ qemu }: Started, work: (lastLine: () => string) => Promise<T>): Promise<T> {
+/**
+ * Runs `work` and prints the last console lines if it fails. It then disconnects, because the console allows only one
+ * reader and `./dev console` needs it.
+ */
+async function withConsole<T>({ qemu }: Started, work: (lastLine: () => string) => Promise<T>): Promise<T> {
   try {
     return await work(() => qemu.console.tail(1).trim());
   } catch (error) {
@@ -116,13 +119,13 @@ async function watching<T>({ qemu }: Started, work: (lastLine: () => string) => 
 
 async function bringUp(iso: string, k0s: ChosenK0s): Promise<Machine> {
   const installing = await startMachine(iso, "install", k0s);
-  await watching(installing, async (lastLine) => {
+  await withConsole(installing, async (lastLine) => {
     const { console: serial, qmp } = installing.qemu;
     const reboot = qmp.waitEvent(
       ({ event, data }) => event === "SHUTDOWN" && data["reason"] === "guest-reset",
       1_200_000,
     );
-    // The console tells a failure at once; without this the wait would last to its end.
+    // The console shows a failure immediately. Without this check, the wait would run until its timeout.
     const failed = serial.expect(/^error: (.*)/m, 1_200_000).then(([line]) => Promise.reject(new Error(line)));
     const installed = Promise.race([reboot, failed]);
     await waitFor("the installation onto the system disk, and its reboot", 1200, installed, lastLine);
@@ -132,11 +135,11 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<Machine> {
   await ended(installing.machine);
   const started = await startMachine(iso, "run", k0s);
   const { machine, qemu } = started;
-  await watching(started, async (lastLine) => {
+  await withConsole(started, async (lastLine) => {
     const limitMs = 600_000;
     const what = "an address and the claim code on the serial console";
-    const shown = await waitFor(what, limitMs / 1000, qemu.console.expect(CLAIM_LINE, limitMs), lastLine);
-    const [, code = "", fingerprint = ""] = shown;
+    const claimLine = await waitFor(what, limitMs / 1000, qemu.console.expect(CLAIM_LINE, limitMs), lastLine);
+    const [, code = "", fingerprint = ""] = claimLine;
     say(`read from the console: ${code}, ${fingerprint}`);
     await claim(machine, qemu, code, fingerprint);
     const poll = {
@@ -161,13 +164,13 @@ async function claim({ apiPort }: Machine, qemu: Qemu, code: string, fingerprint
   for (let tries = 1; ; tries += 1) {
     const { status } = await run(argv);
     if (status === 0) return;
-    // Not reachable: without KVM and beside other work a machine can be that slow.
+    // Exit code 3 means unreachable. It is retried because a VM without KVM can be that slow on a busy host.
     if (status !== 3 || tries === 5 || qemu.isGone()) throw new Error(`cctl enroll exited with ${status}`);
     say("it is not reachable yet; once more");
   }
 }
 
-async function printNext(machine: Machine): Promise<void> {
+async function printSummary(machine: Machine): Promise<void> {
   const { out: status } = await run([cctl, "status", "node1"]);
   const nodes = await showNodes(machine);
   const short = (path: string): string => relative(process.cwd(), path);

@@ -1,5 +1,8 @@
 // budget: 900 s
-/** The backup's units on a real systemd, with each datastore: what k0s archives is restored, and no plaintext stays behind. */
+/**
+ * Tests the backup units on a real systemd with each datastore: the k0s archive can be restored, and no plaintext is
+ * left behind.
+ */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { until } from "../../sandbox/until.ts";
 import { foundCluster, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
@@ -11,9 +14,10 @@ setDefaultTimeout(IN_SERVICE_MS);
 const lab = await openLab();
 afterAll(() => lab.close());
 
-const STAGED = "find /var/lib/k0s /var/corium /run/corium -maxdepth 2 -name '*-staging' -o -path '*/restore/*'";
+const LIST_STAGED_FILES =
+  "find /var/lib/k0s /var/corium /run/corium -maxdepth 2 -name '*-staging' -o -path '*/restore/*'";
 
-const put = (node: ContainerNode, text: string): Promise<string> => {
+const writeConfigMap = (node: ContainerNode, text: string): Promise<string> => {
   const metadata = { name: "stock", namespace: "default" };
   return node.kubectl(
     ["apply", "-f", "-"],
@@ -29,19 +33,22 @@ test.each([
 ] as const)("a backup of %s is restored, and leaves nothing staged", async (name, role, number) => {
   const [node] = (await foundCluster(lab, [{ name, number, role }])) as [ContainerNode];
   nodes.set(name, node);
-  await put(node, "before");
+  await writeConfigMap(node, "before");
   expect(await lab.operator.must(["backup", name, "--file", `${name}.age`], IN_SERVICE_MS)).toContain("is good");
-  expect(await node.shell.must(STAGED)).toBe("");
-  await put(node, "after");
+  expect(await node.shell.must(LIST_STAGED_FILES)).toBe("");
+  await writeConfigMap(node, "after");
   await lab.operator.must(["restore", name, `${name}.age`, "--yes"], IN_SERVICE_MS);
   expect(await node.kubectl(["get", "configmap", "stock", "-n", "default", "-o", "jsonpath={.data.text}"])).toBe(
     "before",
   );
-  expect(await node.shell.must(STAGED)).toBe("");
+  expect(await node.shell.must(LIST_STAGED_FILES)).toBe("");
   if (name === "sqlite") await lab.destroy(node);
 });
 
-/** Returns when k0s has run. A drop-in keeps the unit running, so that the backup stays at that point. */
+/**
+ * Starts a backup and returns once `k0s backup` has finished. A drop-in keeps the unit running, which holds the backup
+ * at that point.
+ */
 async function beginBackup(node: ContainerNode): Promise<{ readonly ended: Promise<unknown> }> {
   const directory = "/run/systemd/system/corium-k0s-backup.service.d";
   const dropIn = "[Service]\\nExecStart=/usr/bin/sleep 600\\n";
@@ -60,7 +67,7 @@ test("the staged plaintext is removed after the daemon is killed", async () => {
   await node.shell.must("systemctl kill --signal=KILL corium-apid");
   await ended;
   await lab.operator.waitInService(node.name, IN_SERVICE_MS);
-  expect(await node.shell.must(STAGED)).toBe("");
+  expect(await node.shell.must(LIST_STAGED_FILES)).toBe("");
 });
 
 test("the staged plaintext is removed after a power cut, also without the daemon", async () => {
@@ -69,6 +76,6 @@ test("the staged plaintext is removed after a power cut, also without the daemon
   await node.shell.must("ln -s /dev/null /var/lib/corium/etc/systemd/system/corium-apid.service");
   await node.cut();
   await node.start();
-  await until("nothing is staged", async () => (await node.shell.must(STAGED)) === "", { everyMs: 500 });
+  await until("nothing is staged", async () => (await node.shell.must(LIST_STAGED_FILES)) === "", { everyMs: 500 });
   expect(await node.shell.must("systemctl show -P LoadState corium-apid")).toBe("masked");
 });

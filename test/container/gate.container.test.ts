@@ -1,7 +1,8 @@
 // budget: 900 s
 /**
- * The upgrade's gate B across real reboots. Each boot is checked against the record of this release and against that of an older
- * one, which lists only waiting pods. Each test continues from the previous one.
+ * Tests the upgrade's health gate B across real reboots. Each boot is checked against the pre-upgrade record of this
+ * release and against that of an older release, which lists only waiting pods. Each test continues from the previous
+ * one.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
@@ -29,8 +30,8 @@ async function runGate(...args: readonly (string | number)[]): Promise<unknown> 
 
 const forBothRecords = (outcome: unknown) => ({ current: outcome, older: outcome });
 
-const waitFor = (what: string, isSo: () => Promise<boolean>) =>
-  until(what, () => isSo().catch(() => false), { limitMs: IN_SERVICE_MS, everyMs: 2000 });
+const waitFor = (what: string, condition: () => Promise<boolean>) =>
+  until(what, () => condition().catch(() => false), { limitMs: IN_SERVICE_MS, everyMs: 2000 });
 
 const waitUntilNodeIsReady = () =>
   waitFor("the Node to be ready", async () => (await lab.operator.status("solo"))?.kubernetes?.nodeReady === true);
@@ -38,7 +39,7 @@ const waitUntilNodeIsReady = () =>
 const apply = (object: object) => node.kubectl(["apply", "-f", "-"], JSON.stringify(object));
 const container = (name: string, script: string) => ({ name, image: WORKLOAD_IMAGE, command: ["sh", "-c", script] });
 
-/** A web server that works, and two pods that are broken before the upgrade. */
+/** Starts a working web server, and two pods that are already broken before the upgrade. */
 async function startWorkload(): Promise<void> {
   const pod = (name: string, main: object) =>
     apply({
@@ -96,7 +97,7 @@ test("a good boot passes the gate, also with pods that were broken before", asyn
   expect(await runGate("check", 400, 2)).toEqual(forBothRecords("passed"));
 });
 
-testNeeding([REAL_PODS], "a good boot passes the gate beside a CronJob of every minute", async () => {
+testNeeding([REAL_PODS], "a good boot passes the gate while a CronJob runs every minute", async () => {
   // The init container keeps each pod waiting for longer than the gate pauses between two checks.
   const pod = {
     restartPolicy: "Never",

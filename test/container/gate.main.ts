@@ -33,7 +33,7 @@ const ports = { host, state, boot };
 const [command, settleSeconds, steadySeconds] = process.argv.slice(2);
 
 if (command === "record") {
-  // The gate reads from the operation when the upgrade began.
+  // The gate takes the upgrade's start time from the operation.
   const run = beginRun({ host, state, version: "test" }, "upgrade", { kind: "local" });
   if (!run.ok) throw new Error("another operation is running");
   const before = { ground: must(await readGround(ports, document)), cluster: await recordCluster(ports, document) };

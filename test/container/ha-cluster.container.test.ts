@@ -1,5 +1,5 @@
 // budget: 1800 s
-/** The life of a cluster of three controllers and a worker. Each test continues from the previous one. */
+/** Tests the life cycle of a cluster of three controllers and a worker. Each test continues from the previous one. */
 import { afterAll } from "bun:test";
 import { sequence } from "../support/sequence.ts";
 import * as clusterWide from "./ha-cluster/cluster-wide.ts";
@@ -15,7 +15,7 @@ afterAll(() => fleet.close(), IN_SERVICE_MS);
 const next = sequence(IN_SERVICE_MS);
 const step = (name: string, run: (fleet: Fleet) => Promise<void>): void => next(name, () => run(fleet));
 
-step("the founder comes into service while the others wait for their tokens", founding.joinersWaitForTokens);
+step("the first controller comes into service while the others wait for their tokens", founding.joinersWaitForTokens);
 step("a controller and a worker join once their tokens exist", founding.joinersJoin);
 step("a third controller joins despite power cuts, and pods lose no packet", founding.thirdControllerJoins);
 step("the cluster-wide part of k0s.yaml is identical on all controllers", founding.controllersShareConfig);
@@ -36,7 +36,7 @@ step("the add-on and GitOps's changes stay while each controller leads", cluster
 step("a worker or controller with a member's name is refused before any change", membership.takenNamesAreRefused);
 step("the VRRP password is rotated while a client uses the virtual IP", virtualIp.passwordRotates);
 
-// These come late because a cluster whose leader has died has no other for a minute.
+// These tests come late because a cluster has no leader for a minute after its leader dies.
 step("the virtual IP moves when its holder loses its link, and does not flap", virtualIp.addressSurvivesLinkLoss);
 step("the virtual IP moves when its holder loses power, and does not flap", virtualIp.addressSurvivesPowerCut);
 step("a reinstalled founder is refused before any change", membership.reinstalledFounderIsRefused);

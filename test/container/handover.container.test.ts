@@ -43,7 +43,7 @@ const waitForReason = (reason: Handover["reason"]): Promise<Handover> =>
     return handover;
   });
 
-/** Returns the newest first. */
+/** Returns the handover operations, newest first. */
 async function listHandovers(): Promise<readonly Operation[]> {
   const json = await operator.must(["operations", "solo", "--output", "json"]);
   const { operations } = JSON.parse(json) as { readonly operations: readonly Operation[] };
@@ -70,7 +70,8 @@ step("the node waits for Argo CD, and reports an Application that will never be 
 
 step("a hand-over that loses power after it has moved the stack is completed on the next boot", async () => {
   const before = await readCniObject(node);
-  // The cut has to come while k0s starts. The real one takes several seconds for that.
+  // Power must be cut while k0s is starting. The real k0s takes several seconds to start; the simulator has to be
+  // slowed down.
   if (!lab.k0s.isReal) await setFault(node.shell, "slow-start", "30000");
   await setApplication(node, { sync: "Synced", health: "Healthy" });
   const isStartingK0s = async (): Promise<boolean | undefined> =>

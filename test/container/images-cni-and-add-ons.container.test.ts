@@ -1,5 +1,8 @@
 // budget: 1200 s
-/** What an HA cluster keeps over a reboot, a join and a failed add-on. Each test continues from the previous one. */
+/**
+ * Tests what an HA cluster keeps across a reboot, a join and a failed add-on. Each test continues from the previous
+ * one.
+ */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { sha256Of } from "../../lib/core/sha256.ts";

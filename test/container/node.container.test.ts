@@ -1,5 +1,8 @@
 // budget: 900 s
-/** One container node: it is isolated from the host, and keeps what a machine keeps. Each test continues from the previous one. */
+/**
+ * Tests that a container node is isolated from the host and persists the same state as a real machine. Each test
+ * continues from the previous one.
+ */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, readlinkSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";

@@ -25,7 +25,7 @@ if (!Number.isInteger(ROUNDS) || ROUNDS < 1 || FIRST_SPARE + ROUNDS > 99)
 const rounds = Array.from({ length: ROUNDS }, (_, index) => index + 1);
 /** More writes than a cluster makes during a test, so only a raised revision is this far ahead. */
 const MANY_WRITES = 20_000;
-const PATIENT = { limitMs: 300_000, everyMs: 1000 };
+const SLOW_POLL = { limitMs: 300_000, everyMs: 1000 };
 
 let lab: Lab;
 let charts: Awaited<ReturnType<typeof serveCharts>>;
@@ -75,7 +75,7 @@ async function backUp(controller: ContainerNode): Promise<readonly string[]> {
   await until(
     "the add-on's claim is bound",
     async () => (await controller.kubectl(phase).catch(() => "")) === "Bound",
-    PATIENT,
+    SLOW_POLL,
   );
   if (lab.k0s.isReal) {
     expect(await fetchPage(controller, "shop")).toBe("shop\n");
@@ -106,7 +106,10 @@ async function listReadyNodes(controller: ContainerNode): Promise<readonly strin
     .map(({ metadata }) => metadata.name);
 }
 
-/** Nothing is waited for before the first checks: when the command has ended, the cluster must be usable. */
+/**
+ * Checks the restored cluster. The first checks do not wait, because the cluster must be usable as soon as the command
+ * has finished.
+ */
 async function expectRestored(
   node: ContainerNode,
   objects: readonly string[],
@@ -228,15 +231,15 @@ describe("an HA cluster", () => {
   const addresses = (node: ContainerNode): Promise<string> => node.shell.must("ip -o addr");
 
   beforeAll(async () => {
-    // cctl sends the secrets that lie beside a document.
+    // cctl sends the secrets in the `secrets` directory next to the document.
     const secrets = join(lab.operator.directory, "secrets");
     mkdirSync(secrets);
     write("secrets/vrrp", "s3gm3nt1");
     nodes = await foundCluster(lab, members, { boot, documentFor });
     rmSync(secrets, { recursive: true });
     const [first] = nodes as [ContainerNode];
-    await until("all Nodes are Ready", async () => (await listReadyNodes(first)).length === members.length, PATIENT);
-    // The plan names these: they are deleted, so that the former controllers can join again.
+    await until("all Nodes are Ready", async () => (await listReadyNodes(first)).length === members.length, SLOW_POLL);
+    // The restore plan lists these objects and deletes them, so that the old controllers can rejoin.
     objects = (await backUp(first)).filter((object) => !/^(?:Node|CSINode|EtcdMember) c\d /.test(object));
     revision = await readRevision(first);
     await Promise.all(nodes.slice(0, controllers.length).map((node) => node.cut()));
@@ -259,18 +262,21 @@ describe("an HA cluster", () => {
     await until(
       "both nodes are healthy",
       async () => [await failedChecks(spare.name), await failedChecks("w1")].flat().length === 0,
-      PATIENT,
+      SLOW_POLL,
     );
   });
 
-  test("fences two former controllers that return together, and they rejoin with the printed commands", async () => {
+  test("fences two stale controllers that return together, and they rejoin with the printed commands", async () => {
     if (current === undefined) throw new Error("this test continues from the restore of the HA cluster");
     const restored = current;
     const returning = nodes.slice(1, controllers.length);
     await Promise.all(returning.map((node) => node.start()));
     for (const node of returning) {
-      await node.console.expect(new RegExp(`problem: the cluster was restored on ${restored.name}`), PATIENT.limitMs);
-      await node.shell.must(`while [ -n "$(systemctl show -P Job k0scontroller)" ]; do sleep 1; done`, PATIENT.limitMs);
+      await node.console.expect(new RegExp(`problem: the cluster was restored on ${restored.name}`), SLOW_POLL.limitMs);
+      await node.shell.must(
+        `while [ -n "$(systemctl show -P Job k0scontroller)" ]; do sleep 1; done`,
+        SLOW_POLL.limitMs,
+      );
       expect(await node.shell.must("systemctl show -P ActiveState k0scontroller")).toMatch(/^(?:inactive|failed)\s*$/);
       expect(await node.shell.must("ss -Hltn sport = :2380 or sport = :6443")).toBe("");
       expect(await addresses(node)).not.toContain(` ${VIRTUAL_IP}/`);
@@ -288,7 +294,7 @@ describe("an HA cluster", () => {
     for (const node of returning)
       await lab.operator.must([...command(`reset ${node.address}`), "--yes", "--confirm", node.name], IN_SERVICE_MS);
     for (const node of returning) {
-      await node.console.expect(/this node was reset/, PATIENT.limitMs);
+      await node.console.expect(/this node was reset/, SLOW_POLL.limitMs);
       const member = { name: node.name, number: 0, role: "controller+worker" } as const;
       write(
         `${node.name}.yaml`,
@@ -296,7 +302,7 @@ describe("an HA cluster", () => {
       );
       const [, code = "", fingerprint = ""] = await node.console.expect(
         /--code (\S+) --fingerprint (\S{50})/,
-        PATIENT.limitMs,
+        SLOW_POLL.limitMs,
       );
       const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
       await lab.operator.must([...command(`enroll ${node.address}`), ...claim], IN_SERVICE_MS);

@@ -1,4 +1,4 @@
-/** docs/faults.md says what the product says: each fault is brought about, and each command is read by cctl. */
+/** Checks docs/faults.md against the product: each fault is reproduced, and each command is parsed by cctl. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,7 +6,7 @@ import { interpret } from "../../cctl/command-table.ts";
 import { blocksOf, commandsOf, root } from "../support/guides.ts";
 import { PROVOKED } from "./provoke.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const PAGE = "docs/faults.md";
@@ -21,8 +21,8 @@ const faults = page
     sentences: blocksOf(PAGE, section).flatMap(({ kind, text }) => (kind === "text" ? text.trim().split("\n") : [])),
   }));
 
-/** `<…>` is anything within a line; all else is meant letter by letter. */
-const patternOf = (sentence: string): RegExp =>
+/** Converts a documented message to a pattern: `<…>` matches anything within a line, and the rest is literal. */
+const toMessagePattern = (sentence: string): RegExp =>
   new RegExp(
     sentence
       .split(/<[^>]+>/)
@@ -30,25 +30,25 @@ const patternOf = (sentence: string): RegExp =>
       .join(".+"),
   );
 
-test("a placeholder stands for a part of one line, and nothing else is loose", () => {
-  const pattern = patternOf("links[<n>].match: no card '<name>'");
-  const said = ["links[0].match: no card 'eth0'", "links[0]-match: no card 'eth0'", "links[0].match: no card 'a\nb'"];
-  expect(said.map((text) => pattern.test(text))).toEqual([true, false, false]);
+test("a placeholder matches part of one line, and everything else is literal", () => {
+  const pattern = toMessagePattern("links[<n>].match: no card '<name>'");
+  const output = ["links[0].match: no card 'eth0'", "links[0]-match: no card 'eth0'", "links[0].match: no card 'a\nb'"];
+  expect(output.map((text) => pattern.test(text))).toEqual([true, false, false]);
 });
 
-test("there are twenty, and each is brought about", () => {
+test("documents twenty faults, and each has a scenario that reproduces it", () => {
   expect(faults.map(({ heading }) => heading)).toEqual(Object.keys(PROVOKED));
   expect(faults).toHaveLength(20);
 });
 
 test.each(faults)("$heading", async ({ heading, sentences, exitStatus }) => {
-  const said = await PROVOKED[heading]?.();
+  const output = await PROVOKED[heading]?.();
   expect(sentences).not.toBeEmpty();
-  for (const sentence of sentences) expect(said).toMatch(patternOf(sentence));
-  if (exitStatus !== undefined) expect(said).toEndWith(`[exit ${exitStatus}]`);
+  for (const sentence of sentences) expect(output).toMatch(toMessagePattern(sentence));
+  if (exitStatus !== undefined) expect(output).toEndWith(`[exit ${exitStatus}]`);
 });
 
-test("each command of the page is one", () => {
+test("every command on the page is a valid cctl command", () => {
   const prose = page.replaceAll(/^```[^]*?^```$/gm, "");
   const commands = [
     ...blocksOf(PAGE, page).flatMap((block) => (block.kind === "sh" ? commandsOf(block) : [])),
@@ -56,15 +56,15 @@ test("each command of the page is one", () => {
   ];
   expect(commands.length).toBeGreaterThan(30);
   const refused = commands.flatMap(([, ...argv]) => {
-    // What needs no node is `corium`'s too, and read there.
+    // `validate` needs no node, so it is shared with `corium` and parsed there.
     if (argv[0] === "validate") return argv.length === 2 ? [] : [argv.join(" ")];
-    const meant = interpret(argv);
-    return meant.ok ? [] : [`${argv.join(" ")}: ${meant.error.message}`];
+    const parsed = interpret(argv);
+    return parsed.ok ? [] : [`${argv.join(" ")}: ${parsed.error.message}`];
   });
   expect(refused).toEqual([]);
 });
 
-test.each([PAGE, "docs/api.md"])("each link of %s leads to a page and its heading", (from) => {
+test.each([PAGE, "docs/api.md"])("each link in %s points to an existing page and heading", (from) => {
   const anchorOf = (heading: string): string =>
     heading
       .toLowerCase()

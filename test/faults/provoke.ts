@@ -1,6 +1,6 @@
 /**
- * Each fault of docs/faults.md, by its heading: brought about on a machine in memory, with all that Corium then says.
- * The disks, links, k0s and cluster are stand-ins; first boot, gates, status, API, TLS and cctl are the product's.
+ * Reproduces each fault of docs/faults.md, keyed by its heading, on an in-memory machine and returns Corium's output.
+ * The disks, links, k0s and cluster are fakes; the first boot, health gates, status, API, TLS and cctl are real.
  */
 import { realRandom } from "../../lib/host/random.ts";
 import { formatError } from "../../lib/core/app-error.ts";
@@ -25,44 +25,44 @@ const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: node1 }\n";
 const WITH_ADDON = `${SINGLE}addons: [{ name: web, chart: "oci://r.example.com/web", version: 1.0.0, namespace: web }]\n`;
 const DAY_MS = 86_400_000;
 
-/** What the console shows of a first boot that failed. */
-async function firstBoot(of: World, changes: Partial<BootstrapServices> = {}): Promise<string> {
-  await bootstrap(services(of, changes));
-  return statusOf(of)?.error?.join("\n") ?? "";
+/** Runs a first boot and returns the error that the console shows. */
+async function runFirstBoot(fixture: World, changes: Partial<BootstrapServices> = {}): Promise<string> {
+  await bootstrap(services(fixture, changes));
+  return statusOf(fixture)?.error?.join("\n") ?? "";
 }
 
-function withLinks(links: string): Promise<string> {
-  const of = world(`role: single\nlinks: [${links}]\n`);
-  fakeNetwork(of.host);
-  return firstBoot(of);
+function bootWithLinks(links: string): Promise<string> {
+  const fixture = world(`role: single\nlinks: [${links}]\n`);
+  fakeNetwork(fixture.host);
+  return runFirstBoot(fixture);
 }
 
-async function joining(change: (cluster: FakeCluster) => void, user = "kubelet-bootstrap"): Promise<string> {
-  const of = world("role: worker\nnode: { name: w1 }\njoin: { tokenFrom: { file: /var/lib/corium/token } }\n");
-  const ca = await mintAuthority({ commonName: "cluster", nowMs: of.host.clock.nowMs(), random: realRandom });
+async function bootJoiningWorker(change: (cluster: FakeCluster) => void, user = "kubelet-bootstrap"): Promise<string> {
+  const fixture = world("role: worker\nnode: { name: w1 }\njoin: { tokenFrom: { file: /var/lib/corium/token } }\n");
+  const ca = await mintAuthority({ commonName: "cluster", nowMs: fixture.host.clock.nowMs(), random: realRandom });
   const cluster = fakeCluster(ca);
   change(cluster);
-  of.host.setHttp(cluster.http);
-  of.host.put("/var/lib/corium/token", joinToken(user, ca.certificate));
-  return firstBoot(of);
+  fixture.host.setHttp(cluster.http);
+  fixture.host.put("/var/lib/corium/token", joinToken(user, ca.certificate));
+  return runFirstBoot(fixture);
 }
 
-interface Operating {
+interface OperatorSession {
   readonly node: StoryNode;
-  /** `document` is what node.yaml holds for it. */
+  /** Runs a cctl command line, after writing `document` to node.yaml. */
   readonly cctl: (line: string, document?: string) => Promise<string>;
 }
 
-async function unclaimed(
-  act: (at: Operating) => Promise<string>,
+async function withUnclaimedNode(
+  act: (session: OperatorSession) => Promise<string>,
   collectors: Partial<Collectors> = {},
 ): Promise<string> {
   const node = await startStoryNode(collectors);
   const operator = fakeHost({ nowMs: Date.now() });
-  const cctl: Operating["cctl"] = async (line, document = "") => {
+  const cctl: OperatorSession["cctl"] = async (line, document = "") => {
     operator.put("node.yaml", document);
-    const ran = await runCctl(operator, line.split(" "));
-    return `${ran.all}[exit ${ran.status}]`;
+    const result = await runCctl(operator, line.split(" "));
+    return `${result.all}[exit ${result.status}]`;
   };
   await cctl("pki init");
   try {
@@ -75,40 +75,45 @@ async function unclaimed(
 const claim = ({ address, fingerprint }: StoryNode, code: string): string =>
   `enroll ${address} --code ${code} --fingerprint ${fingerprint} --name node1`;
 
-const inService = (act: (at: Operating) => Promise<string>, collectors: Partial<Collectors> = {}): Promise<string> =>
-  unclaimed(
-    async (at) => {
-      await at.cctl(claim(at.node, at.node.code()));
-      at.node.bootstrap(SINGLE, { addresses: { nodeIp: "192.0.2.10" } });
-      return act(at);
+const withNodeInService = (
+  act: (session: OperatorSession) => Promise<string>,
+  collectors: Partial<Collectors> = {},
+): Promise<string> =>
+  withUnclaimedNode(
+    async (session) => {
+      await session.cctl(claim(session.node, session.node.code()));
+      session.node.bootstrap(SINGLE, { addresses: { nodeIp: "192.0.2.10" } });
+      return act(session);
     },
     { addresses: async () => ["192.0.2.10"], ...collectors },
   );
 
 const status = (collectors: Partial<Collectors>): Promise<string> =>
-  inService(({ cctl }) => cctl("status node1"), collectors);
+  withNodeInService(({ cctl }) => cctl("status node1"), collectors);
 
-const array = (more: Partial<Awaited<ReturnType<Collectors["arrays"]>>[number]>): Partial<Collectors> => {
+const array = (overrides: Partial<Awaited<ReturnType<Collectors["arrays"]>>[number]>): Partial<Collectors> => {
   const members: ArrayReport["members"] = [
     { device: "/dev/sda", serial: "A", role: 0, state: "active" },
     { serial: "B", state: "missing" },
   ];
   return {
-    arrays: async () => [{ name: "data", level: "raid1", state: "degraded", active: 1, expected: 2, members, ...more }],
+    arrays: async () => [
+      { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2, members, ...overrides },
+    ],
   };
 };
 
-async function all(...provoked: readonly (() => Promise<string>)[]): Promise<string> {
-  const said: string[] = [];
-  for (const provoke of provoked) said.push(await provoke());
-  return said.join("\n");
+async function runAll(...scenarios: readonly (() => Promise<string>)[]): Promise<string> {
+  const output: string[] = [];
+  for (const scenario of scenarios) output.push(await scenario());
+  return output.join("\n");
 }
 
 export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
   "The document is refused": () =>
-    all(
-      () => firstBoot(world("role: single\ncluster:\n  nmae: shop\n")),
-      () => firstBoot(world("role: single\nnode:\n\tname: a\n")),
+    runAll(
+      () => runFirstBoot(world("role: single\ncluster:\n  nmae: shop\n")),
+      () => runFirstBoot(world("role: single\nnode:\n\tname: a\n")),
     ),
   "No disk fits": async () =>
     planInstall({
@@ -124,18 +129,22 @@ export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
       .findings.map((finding) => formatFinding(finding))
       .join("\n"),
   "A disk holds data": () =>
-    firstBoot(world(plain), { readInventory: async () => ok(machine("old-ext4-on-a-member")) }),
+    runFirstBoot(world(plain), { readInventory: async () => ok(machine("old-ext4-on-a-member")) }),
   "The claim code is not taken": () =>
-    unclaimed(({ node, cctl }) => all(...Array.from({ length: 7 }, () => () => cctl(claim(node, "0000-0000"))))),
+    withUnclaimedNode(({ node, cctl }) =>
+      runAll(...Array.from({ length: 7 }, () => () => cctl(claim(node, "0000-0000")))),
+    ),
   "The node can't be reached": () =>
-    inService(async ({ node, cctl }) => {
+    withNodeInService(async ({ node, cctl }) => {
       await node.machine.systemd.stop("corium-apid.service");
       return cctl("status node1");
     }),
   "The node shows another fingerprint": () =>
-    unclaimed(({ node, cctl }) => cctl(claim({ ...node, fingerprint: `SHA256:${"A".repeat(43)}` }, node.code()))),
+    withUnclaimedNode(({ node, cctl }) =>
+      cctl(claim({ ...node, fingerprint: `SHA256:${"A".repeat(43)}` }, node.code())),
+    ),
   "The node refuses your certificate": () =>
-    inService(async ({ node, cctl }) => {
+    withNodeInService(async ({ node, cctl }) => {
       await cctl("pki init --dir /other");
       await cctl(`trust ${node.address} --fingerprint ${node.fingerprint} --dir /other`);
       const stranger = await cctl(`status ${node.address} --dir /other`);
@@ -143,13 +152,13 @@ export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
       return `${stranger}${await cctl("status node1")}`;
     }),
   "The links of the document don't work": () =>
-    all(
-      () => withLinks("{ match: eth0, dhcp4: true }"),
-      () => withLinks("{ match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.99 }"),
+    runAll(
+      () => bootWithLinks("{ match: eth0, dhcp4: true }"),
+      () => bootWithLinks("{ match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.99 }"),
     ),
   "The node has lost its address": () => status({ addresses: async () => ["192.0.2.99"] }),
   "The shared address has two holders, or none": () =>
-    all(
+    runAll(
       () =>
         status({
           ha: async () => ({ vip: "192.0.2.5", holder: true, others: ["52:54:00:00:00:02"], state: "contested" }),
@@ -157,22 +166,22 @@ export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
       () => status({ ha: async () => ({ vip: "192.0.2.5", holder: false, others: [], state: "unheld" }) }),
     ),
   "The clock is wrong": () =>
-    all(
+    runAll(
       async () => {
-        const of = world(plain);
-        const rightMs = of.host.clock.nowMs() + DAY_MS;
-        of.host.drop("/run/systemd/timesync/synchronized");
-        of.host.setNow(0);
-        const booting = firstBoot(of);
-        while (statusOf(of)?.message?.includes("time") !== true) await of.host.clock.sleep(0);
-        const said = statusOf(of)?.message ?? "";
-        of.host.setNow(rightMs);
-        of.host.put("/run/systemd/timesync/synchronized", "");
+        const fixture = world(plain);
+        const correctTimeMs = fixture.host.clock.nowMs() + DAY_MS;
+        fixture.host.drop("/run/systemd/timesync/synchronized");
+        fixture.host.setNow(0);
+        const booting = runFirstBoot(fixture);
+        while (statusOf(fixture)?.message?.includes("time") !== true) await fixture.host.clock.sleep(0);
+        const output = statusOf(fixture)?.message ?? "";
+        fixture.host.setNow(correctTimeMs);
+        fixture.host.put("/run/systemd/timesync/synchronized", "");
         await booting;
-        return said;
+        return output;
       },
       () =>
-        inService(({ node, cctl }) => {
+        withNodeInService(({ node, cctl }) => {
           node.state.meta.raiseTimeFloor(Date.now() + DAY_MS);
           return cctl("status node1");
         }),
@@ -183,30 +192,30 @@ export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
   "An encrypted volume stays locked": () =>
     status({ volumes: async () => [{ name: "vault", unlock: "tpm2", state: "locked" }] }),
   "The join token is refused": () =>
-    all(
-      () => joining((cluster) => (cluster.isTokenRefused = true)),
-      () => joining(() => undefined, "controller-bootstrap"),
+    runAll(
+      () => bootJoiningWorker((cluster) => (cluster.isTokenRefused = true)),
+      () => bootJoiningWorker(() => undefined, "controller-bootstrap"),
     ),
   "The cluster has a node of this name": () =>
-    joining(({ nodes }) => {
+    bootJoiningWorker(({ nodes }) => {
       const nodeInfo = { machineID: "other", systemUUID: "u" };
       nodes.set("w1", { status: { nodeInfo, conditions: [{ type: "Ready", status: "True" }] } });
     }),
   "An add-on is not installed": () =>
-    inService(({ node, cctl }) => {
+    withNodeInService(({ node, cctl }) => {
       node.k0s.charts.fails = () => "no matches for kind";
       return cctl("apply node1 --file node.yaml --yes", WITH_ADDON);
     }),
   "An apply is refused": () =>
-    inService(({ cctl }) =>
-      all(
+    withNodeInService(({ cctl }) =>
+      runAll(
         () => cctl("apply node1 --file node.yaml --yes", SINGLE.replace("shop", "store")),
         () => cctl("apply node1 --file node.yaml --yes", WITH_ADDON),
         () => cctl("apply node1 --file node.yaml --yes", SINGLE),
       ),
     ),
   "An apply is taken back": () =>
-    inService(({ node, cctl }) => {
+    withNodeInService(({ node, cctl }) => {
       node.k0s.poison = "r.example.com";
       return cctl("apply node1 --file node.yaml --yes", WITH_ADDON);
     }),

@@ -1,7 +1,7 @@
 // budget: 3000 s
 /**
- * Power cuts over RAID 5 and 6: in their first build, before the node is in service, and while they are degraded. One
- * machine, three boots; each test goes on where the last one ended.
+ * Tests power loss on RAID 5 and 6 during the initial build, before the node is in service, and while degraded. One VM
+ * boots three times; each test continues from the previous one.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -15,26 +15,29 @@ import { openOperator } from "../../sandbox/qemu/node.ts";
 import type { DiskOptions } from "../../sandbox/qemu/options.ts";
 import { freePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
-/** A hang limit. */
+/** This timeout only catches hangs. */
 const LIMIT_MS = 700_000;
 setDefaultTimeout(4 * LIMIT_MS);
 
-/** `native` has 4096 bytes to a sector. `older` later gets the bitmap that earlier releases gave a RAID 5. */
+/**
+ * The member count of each array. `native` has 4096-byte sectors. `older` later gets the bitmap that earlier releases
+ * gave a RAID 5.
+ */
 const MEMBERS = { native: 3, older: 3, double: 4 } as const;
-type Name = keyof typeof MEMBERS;
-const NAMES = Object.keys(MEMBERS) as Name[];
-const POINTS = { native: "/srv/native", older: "/srv/older", double: "/var/lib/k0s" } as const;
-const serials = (name: Name): string[] => Array.from({ length: MEMBERS[name] }, (_, role) => `${name}-${role}`);
-const devices = (name: Name): string => JSON.stringify(serials(name).map((serial) => ({ serial })));
+type ArrayName = keyof typeof MEMBERS;
+const NAMES = Object.keys(MEMBERS) as ArrayName[];
+const MOUNT_POINTS = { native: "/srv/native", older: "/srv/older", double: "/var/lib/k0s" } as const;
+const serials = (name: ArrayName): string[] => Array.from({ length: MEMBERS[name] }, (_, role) => `${name}-${role}`);
+const devices = (name: ArrayName): string => JSON.stringify(serials(name).map((serial) => ({ serial })));
 const DOCUMENT = `role: single
 node: { name: node1 }
 api: { enabled: true }
 raid:
-  - { name: native, level: 5, devices: ${devices("native")}, mountPoint: ${POINTS.native} }
-  - { name: older, level: 5, devices: ${devices("older")}, mountPoint: ${POINTS.older} }
+  - { name: native, level: 5, devices: ${devices("native")}, mountPoint: ${MOUNT_POINTS.native} }
+  - { name: older, level: 5, devices: ${devices("older")}, mountPoint: ${MOUNT_POINTS.older} }
   - { name: double, level: 6, devices: ${devices("double")}, filesystem: none }
 luks:
-  - { name: vault, device: /dev/md/double, unlock: passphrase, passphrase: only-for-this-test, mountPoint: ${POINTS.double} }
+  - { name: vault, device: /dev/md/double, unlock: passphrase, passphrase: only-for-this-test, mountPoint: ${MOUNT_POINTS.double} }
 `;
 
 const directory = mkdtempSync(join(tmpdir(), "corium-array-cuts-"));
@@ -65,8 +68,8 @@ async function boot(name: string, without: readonly string[] = []): Promise<void
 
 const sh = (script: string): Promise<string> => vm.shell.must(script, LIMIT_MS);
 const cctl = (...argv: string[]): Promise<string> => operator.must(argv, LIMIT_MS);
-const md = (name: Name): string => `/sys/block/$(basename $(readlink -f /dev/md/${name}))/md`;
-const failMember = (name: Name, role: number): Promise<string> =>
+const md = (name: ArrayName): string => `/sys/block/$(basename $(readlink -f /dev/md/${name}))/md`;
+const failMember = (name: ArrayName, role: number): Promise<string> =>
   sh(`mdadm /dev/md/${name} --fail $(readlink -f /dev/disk/by-id/virtio-${name}-${role})`);
 
 async function until(condition: string): Promise<void> {
@@ -77,114 +80,114 @@ async function until(condition: string): Promise<void> {
     await Bun.sleep(5000);
   }
 }
-const untilWhole = (name: Name): Promise<void> =>
+const waitUntilHealthy = (name: ArrayName): Promise<void> =>
   until(`grep -qx 0 ${md(name)}/degraded && grep -qx idle ${md(name)}/sync_action`);
 
-const written = new Map<Name, string>();
-const digest = (name: Name): Promise<string> =>
-  sh(`cat ${POINTS[name]}/content-* | sha256sum; findmnt -no TARGET ${POINTS[name]}`);
+const written = new Map<ArrayName, string>();
+const digest = (name: ArrayName): Promise<string> =>
+  sh(`cat ${MOUNT_POINTS[name]}/content-* | sha256sum; findmnt -no TARGET ${MOUNT_POINTS[name]}`);
 
-async function expectContent(...names: Name[]): Promise<void> {
+async function expectContent(...names: ArrayName[]): Promise<void> {
   for (const name of names) {
-    await until(`mountpoint -q ${POINTS[name]}`);
+    await until(`mountpoint -q ${MOUNT_POINTS[name]}`);
     await sh("echo 1 >/proc/sys/vm/drop_caches");
     expect(await digest(name)).toBe(written.get(name) ?? "nothing was written");
   }
 }
 
-/** Adds a file to each array and cuts the power, with further writes under way on `native`. */
+/** Adds a file to each array, then cuts the power while `native` is still being written to. */
 async function writeAndCut(file: string): Promise<void> {
   for (const name of NAMES) {
-    // Without the delay md never marks an idle array clean: the cut finds it dirty, whenever it comes.
+    // With a delay of 0, md never marks an idle array clean, so the array is dirty whenever the power is cut.
     await sh(
-      `echo 0 >${md(name)}/safe_mode_delay; head -c 3000000 /dev/urandom >${POINTS[name]}/content-${file}; sync`,
+      `echo 0 >${md(name)}/safe_mode_delay; head -c 3000000 /dev/urandom >${MOUNT_POINTS[name]}/content-${file}; sync`,
     );
     written.set(name, await digest(name));
   }
-  const write = `dd if=/dev/urandom of=${POINTS.native}/busy-${file} bs=12k count=200 oflag=direct conv=notrunc status=none`;
+  const write = `dd if=/dev/urandom of=${MOUNT_POINTS.native}/busy-${file} bs=12k count=200 oflag=direct conv=notrunc status=none`;
   await sh(`${write}; sync; systemd-run --quiet sh -c 'while ${write}; do :; done'`);
   await Bun.sleep(2000);
   await vm.kill();
   await vm.stop();
-  // `resync_offset` of the superblock: all ones when clean.
+  // The superblock's `resync_offset` is all ones when the array is clean.
   for (const name of NAMES) expect(readAt(fileOf(`${name}-1`), 4096 + 208, 8).readBigInt64LE()).not.toBe(-1n);
 }
 
-const imprint = (name: Name): string[] =>
+const hashMembers = (name: ArrayName): string[] =>
   [...serials(name), ...(name === "older" ? ["fresh"] : [])].map((serial) => sha256(fileOf(serial)));
-const untouched = new Map<Name, string[]>();
-const expectUntouched = (name: Name): void => expect(imprint(name)).toEqual(untouched.get(name) ?? []);
-const loggedStarts = async (): Promise<number> =>
+const expectedHashes = new Map<ArrayName, string[]>();
+const expectUntouched = (name: ArrayName): void => expect(hashMembers(name)).toEqual(expectedHashes.get(name) ?? []);
+const countPplStarts = async (): Promise<number> =>
   (await sh("dmesg | grep md/raid")).match(/starting dirty degraded array with PPL/g)?.length ?? 0;
 
-test("RAID 5 never started again after a power cut in its first build", async () => {
+test("RAID 5 starts again after a power loss during its initial build", async () => {
   await boot("first");
   await synchronizeClock(vm.shell);
-  // Neither the builds nor the first boot end before the cut.
+  // Holds back the array builds and the first boot, so that neither finishes before the power loss.
   const held = "/run/systemd/system/k0scontroller.service.d";
   await sh(`modprobe md_mod; echo 1 | tee /proc/sys/dev/raid/speed_limit_min /proc/sys/dev/raid/speed_limit_max
     mkdir -p ${held}; printf '[Service]\\nTimeoutStartSec=infinity\\nExecStartPre=/bin/sleep infinity\\n' >${held}/held.conf`);
   await operator.enroll(vm, "node1", LIMIT_MS, DOCUMENT);
   await until("systemctl is-active k0scontroller | grep -q activating || systemctl -q is-failed corium-bootstrap");
-  await sh(`mountpoint ${POINTS.double} || { journalctl --no-pager -n 60; false; }`);
+  await sh(`mountpoint ${MOUNT_POINTS.double} || { journalctl --no-pager -n 60; false; }`);
   await failMember("double", 3);
   expect((await sh("cat /proc/mdstat")).match(/\[3\/2\]/g)).toHaveLength(2);
   await sh("test ! -e /var/lib/corium/bootstrapped");
   await writeAndCut("first");
-  untouched.set("double", imprint("double"));
+  expectedHashes.set("double", hashMembers("double"));
 
   await boot("second");
   await expectContent("native", "older");
-  expect(await loggedStarts()).toBe(2);
+  expect(await countPplStarts()).toBe(2);
 });
 
-test("a first boot that was cut with a degraded RAID 6 says what to type, and goes on after it", async () => {
+test("a first boot interrupted with a degraded RAID 6 names the command to run, and continues after it", async () => {
   await until("systemctl -q is-failed corium-bootstrap");
   expect(await cctl("operations", "node1", "--output", "json")).toContain("cctl array start NODE double");
   expectUntouched("double");
   expect(await cctl("array", "start", "node1", "double", "--yes")).toContain("cctl retry");
   await cctl("retry", "node1", "--yes");
   await operator.waitInService("node1", LIMIT_MS);
-  for (const name of NAMES) await untilWhole(name);
+  for (const name of NAMES) await waitUntilHealthy(name);
   await expectContent(...NAMES);
 });
 
-test("a working disk of an array with the log is replaced", async () => {
+test("replaces a working disk in an array with a partial parity log", async () => {
   await cctl("disk", "replace", "node1", "older", "--old", "older-2", "--new", "fresh", "--yes");
-  await untilWhole("older");
+  await waitUntilHealthy("older");
 });
 
-test("RAID 5 never started again after a power cut while it was degraded", async () => {
+test("RAID 5 starts again after a power loss while degraded", async () => {
   await sh("mdadm --grow /dev/md/older --consistency-policy=resync && mdadm --grow /dev/md/older --bitmap=internal");
-  // From here on what the first member held is read through the parity that the builds have left.
+  // From here on, the first member's data is reconstructed from the parity that the builds wrote.
   for (const name of NAMES) await failMember(name, 0);
   await writeAndCut("second");
-  for (const name of ["older", "double"] as const) untouched.set(name, imprint(name));
+  for (const name of ["older", "double"] as const) expectedHashes.set(name, hashMembers(name));
 
   await boot("third", ["older-0"]);
   await expectContent("native");
-  expect(await loggedStarts()).toBe(1);
-  // Its stale member is there, and is rebuilt whole.
-  await untilWhole("native");
+  expect(await countPplStarts()).toBe(1);
+  // The stale member is still attached, and is rebuilt in full.
+  await waitUntilHealthy("native");
   await expectContent("native");
 });
 
-test("RAID 6 never started again: it waits untouched until cctl confirms, then volume, mount and k0s come up", async () => {
-  // Until systemd has given up on the devices, as it has by the time a person comes.
+test("a dirty degraded RAID 6 waits untouched until cctl confirms, then volume, mount and k0s come up", async () => {
+  // Waits until systemd has given up on the devices, as it would have by the time an operator arrives.
   await until("systemctl -q is-failed corium-arrays && ! systemctl list-jobs | grep -q 'by.x2duuid'");
   await sh("! systemctl -q is-active k0scontroller");
   const health = await operator.cctl(["health", "node1"], LIMIT_MS);
   expect(health.stdout + health.stderr).toContain("cctl array start node1 double");
   expect(await cctl("status", "node1")).toContain("cctl array start node1 older");
-  const unasked = await operator.cctl(["array", "start", "node1", "double"], LIMIT_MS);
-  expect([unasked.exitCode, unasked.stdout]).toEqual([1, expect.stringContaining("what may be lost")]);
-  expect(unasked.stdout).toMatch(/out of date, left out.*: serial double-0\n/);
+  const unconfirmed = await operator.cctl(["array", "start", "node1", "double"], LIMIT_MS);
+  expect([unconfirmed.exitCode, unconfirmed.stdout]).toEqual([1, expect.stringContaining("what may be lost")]);
+  expect(unconfirmed.stdout).toMatch(/out of date, left out.*: serial double-0\n/);
   expectUntouched("double");
 
   expect(await cctl("array", "start", "node1", "double", "--yes")).toContain("started with 3 of 4 members");
   await expectContent("double");
   await until("systemctl -q is-active k0scontroller");
-  await untilWhole("double");
+  await waitUntilHealthy("double");
   await expectContent("double");
   expect(await cctl("events", "node1", "--output", "json")).toMatch(/(array-awaits-start.*array-started.*){2}/s);
 });
@@ -194,7 +197,7 @@ test("a RAID 5 with a bitmap waits untouched until it is confirmed on the consol
   vm.console.send("a\n");
   await vm.console.expect(/serial older-0[^]*what may be lost[^]*type: start older[^]*go back/, LIMIT_MS);
   expectUntouched("older");
-  // What is typed at once counts as pasted before the question.
+  // Input that arrives immediately is discarded as pasted before the prompt.
   await Bun.sleep(2000);
   vm.console.send("start older\n");
   await vm.console.expect(/array older was started with 2 of 3 members/, LIMIT_MS);

@@ -1,7 +1,7 @@
 // budget: 3000 s
 /**
- * Arrays of every level: made, pulled apart and mended while the node serves. One machine; each test goes on where the
- * last one ended. What comes after a cold start is in raid.vm.test.ts.
+ * Tests creating, degrading and repairing arrays of every level while the node is in service. One VM is used; each test
+ * continues from the previous one. Cold starts are tested in raid.vm.test.ts.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ const LIMIT_MS = 2_400_000;
 
 describe("arrays", () => {
   test(
-    "levels 0, 1, 5, 6 and 10 are made of disks with 512 and with 4096 bytes to a sector",
+    "creates levels 0, 1, 5, 6 and 10 from disks with 512-byte and 4096-byte sectors",
     async () => {
       const { shell } = await machine.start("raid", [...data, fresh]);
       await machine.enter(document);
@@ -49,20 +49,23 @@ describe("arrays", () => {
   );
 
   test(
-    "an idle mirror's disk is pulled: the spare takes its place, and the returned disk becomes the spare",
+    "the spare replaces a disk unplugged from an idle mirror, and the returned disk becomes the spare",
     async () => {
-      // Slow enough to be seen at it.
+      // Slows the rebuild down so that it can be observed.
       const limit = "/proc/sys/dev/raid/speed_limit_max";
-      const fast = await machine.vm.shell.must(`cat ${limit}; echo 4000 >${limit}`);
+      const originalLimit = await machine.vm.shell.must(`cat ${limit}; echo 4000 >${limit}`);
       await machine.vm.pull("mirror-b");
       await machine.waitEvent("array-member-lost", /array mirror: member serial mirror-b \(\S+\)/);
       await machine.waitEvent("array-degraded", /array mirror is degraded: 1 of 2/);
       await machine.waitEvent("array-spare-used", /array mirror: spare serial mirror-spare/);
       await machine.waitEvent("array-rebuilding", /array mirror is being rebuilt: \d+ %/);
       await machine.waitEvent("array-recovered", /array mirror is whole again/);
-      await machine.vm.shell.must(`echo ${fast} >${limit}`);
-      const short = await machine.waitArray("mirror", isWhole);
-      expect([stateOf(short, "mirror-spare"), stateOf(short, "mirror-b")]).toEqual(["active", "missing"]);
+      await machine.vm.shell.must(`echo ${originalLimit} >${limit}`);
+      const withoutMember = await machine.waitArray("mirror", isWhole);
+      expect([stateOf(withoutMember, "mirror-spare"), stateOf(withoutMember, "mirror-b")]).toEqual([
+        "active",
+        "missing",
+      ]);
       await machine.vm.plug("mirror-b");
       await machine.waitArray("mirror", (each) => isWhole(each) && stateOf(each, "mirror-b") === "spare");
       await machine.waitEvent("array-member-added", /array mirror: serial mirror-b/);
@@ -71,7 +74,7 @@ describe("arrays", () => {
   );
 
   test(
-    "a level without a spare runs degraded, says so, and takes the returned disk back",
+    "an array without a spare runs degraded, reports it, and re-adds the returned disk",
     async () => {
       await machine.vm.pull("parity-b");
       const degraded = await machine.waitArray("parity", ({ state }) => state === "degraded");
@@ -92,7 +95,7 @@ describe("arrays", () => {
   );
 
   test(
-    "a working disk is replaced without a moment of less, and the document goes on to be true",
+    "replaces a working disk without losing redundancy, and the document stays in sync",
     async () => {
       const replace = (next: string, ...more: readonly string[]): readonly string[] => {
         return ["disk", "replace", machine.node, "parity", "--old", "parity-c", "--new", next, "--yes", ...more];
@@ -107,7 +110,7 @@ describe("arrays", () => {
       const before = await machine.waitArray("parity", isWhole);
       expect(before.members?.map(({ serial }) => serial)).not.toContain("fresh");
 
-      const saidBefore = (await machine.events()).length;
+      const eventCountBefore = (await machine.events()).length;
       await operator.must(replace("fresh"), 1_200_000);
       const parity = await machine.waitArray("parity", isWhole);
       expect(parity.members?.map(({ serial, state }) => `${serial} ${state}`).toSorted()).toEqual([
@@ -115,10 +118,10 @@ describe("arrays", () => {
         "parity-a active",
         "parity-b active",
       ]);
-      const said = (await machine.events()).slice(saidBefore);
-      expect(said.find(({ kind }) => kind === "disk-replaced")?.message).toContain("serial fresh");
-      expect(said.filter(({ kind }) => kind === "array-degraded" || kind === "array-member-lost")).toEqual([]);
-      // Blank again, and never taken back.
+      const newEvents = (await machine.events()).slice(eventCountBefore);
+      expect(newEvents.find(({ kind }) => kind === "disk-replaced")?.message).toContain("serial fresh");
+      expect(newEvents.filter(({ kind }) => kind === "array-degraded" || kind === "array-member-lost")).toEqual([]);
+      // The old disk is wiped, so it is never re-added.
       const old = await machine.vm.shell.run("mdadm --examine $(readlink -f /dev/disk/by-id/*parity-c)");
       expect(old.stderr).toContain("No md superblock");
       const file = join(operator.directory, "again.yaml");

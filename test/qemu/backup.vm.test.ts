@@ -1,7 +1,8 @@
 // budget: 1500 s
 /**
- * One node with SQLite: backed up by cctl and by its schedule's service, changed, and restored over its old data, once with
- * a power cut in the middle; then onto another machine. k0s is the stand-in. Each test goes on with what the one before left.
+ * Tests backups of a single SQLite node on the simulator. The node is backed up by cctl and by the scheduled service,
+ * changed, and restored over its old data, once with a power loss midway. It is then restored onto another machine.
+ * Each test continues from the previous one.
  */
 import { afterAll, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -14,15 +15,18 @@ const image = await testImage();
 const first = await openOneNode(image, { name: "backup" });
 const second = await openOneNode(image, { name: "restored", disks: [{ serial: "data", sizeMiB: 512 }] });
 const { operator, until } = first;
-/** The one that is switched on. */
+/** The node that is currently powered on. */
 let node = first;
 afterAll(() => Promise.all([first.close(), second.close()]));
 
 const DOCUMENT = "role: single\ncluster: { name: demo }\nnode: { name: node1 }\napi: { enabled: true }\n";
 const SLOW_MS = 400_000;
-const [ASKED, SCHEDULED] = [join(operator.directory, "asked.age"), join(operator.directory, "scheduled.age")];
+const [MANUAL_BACKUP, SCHEDULED_BACKUP] = [
+  join(operator.directory, "asked.age"),
+  join(operator.directory, "scheduled.age"),
+];
 
-const put = (text: string): Promise<string> => {
+const writeConfigMap = (text: string): Promise<string> => {
   const object = {
     apiVersion: "v1",
     kind: "ConfigMap",
@@ -31,47 +35,47 @@ const put = (text: string): Promise<string> => {
   };
   return node.shell.must(`printf %s '${JSON.stringify(object)}' | k0s kubectl apply -f -`);
 };
-const stock = (): Promise<string> =>
+const readConfigMap = (): Promise<string> =>
   node.shell.must("k0s kubectl get configmap stock -n default -o 'jsonpath={.data.text}'");
 const lastRestore = async () => (await node.operations()).find(({ kind }) => kind === "restore");
 
-/** A failure tells what the node has said. */
-async function explained(work: () => Promise<unknown>): Promise<void> {
+/** Runs `work` and adds the node's journal to any error. */
+async function withJournalOnFailure(work: () => Promise<unknown>): Promise<void> {
   await work().catch(async (thrown: unknown) => {
     const journal = await node.shell.run("journalctl -b -n 60 --no-pager -u 'corium-*' -u k0scontroller");
     throw new Error(journal.stdout, { cause: thrown });
   });
 }
 
-test("cctl and the schedule's service each make a backup", async () => {
+test("cctl and the scheduled service each create a backup", async () => {
   const key = (await operator.must(["backup", "key"])).trim();
   await node.switchOn(`${DOCUMENT}backup: { enabled: true, recipients: [${key}], path: /var/corium/backups }\n`);
-  await explained(async () => {
-    await put("first");
-    await operator.must(["backup", "node1", "--file", ASKED], SLOW_MS);
-    await put("second");
+  await withJournalOnFailure(async () => {
+    await writeConfigMap("first");
+    await operator.must(["backup", "node1", "--file", MANUAL_BACKUP], SLOW_MS);
+    await writeConfigMap("second");
     await node.shell.must("systemctl start corium-backup.service", SLOW_MS);
-    await operator.must(["backup", "fetch", "node1", "--file", SCHEDULED], SLOW_MS);
-    await put("third");
+    await operator.must(["backup", "fetch", "node1", "--file", SCHEDULED_BACKUP], SLOW_MS);
+    await writeConfigMap("third");
   });
 }, 1_400_000);
 
-test("a file that was cut or changed is refused by name", async () => {
-  const bytes = readFileSync(ASKED);
+test("refuses a truncated or modified backup, and names the file", async () => {
+  const bytes = readFileSync(MANUAL_BACKUP);
   const damaged = { cut: bytes.subarray(0, -1000), changed: bytes.map((byte, at) => (at === 5000 ? byte ^ 1 : byte)) };
   for (const [how, content] of Object.entries(damaged)) {
     const file = join(operator.directory, `${how}.age`);
     writeFileSync(file, content);
-    const ran = await operator.cctl(["restore", "node1", file, "--yes"]);
-    expect([ran.exitCode, ran.stderr]).toEqual([1, expect.stringContaining(`${file} was ${how}`)]);
+    const result = await operator.cctl(["restore", "node1", file, "--yes"]);
+    expect([result.exitCode, result.stderr]).toEqual([1, expect.stringContaining(`${file} was ${how}`)]);
   }
-  expect([await lastRestore(), await stock()]).toEqual([undefined, "third"]);
+  expect([await lastRestore(), await readConfigMap()]).toEqual([undefined, "third"]);
 }, 1_400_000);
 
-test("power goes before the restored cluster answers: it has its old data", async () => {
+test("keeps the old data if power is lost before the restored cluster responds", async () => {
   await setFault(node.shell, "never-ready", "");
-  const restoring = operator.cctl(["restore", "node1", ASKED, "--yes"], 1_400_000);
-  await explained(() =>
+  const restoring = operator.cctl(["restore", "node1", MANUAL_BACKUP, "--yes"], 1_400_000);
+  await withJournalOnFailure(() =>
     until("k0s is started with the backup's data", async () => {
       const operation = await lastRestore();
       if (operation?.failureReason !== undefined) throw new Error(operation.failureReason);
@@ -82,21 +86,23 @@ test("power goes before the restored cluster answers: it has its old data", asyn
   await node.switchOn();
   await node.shell.must("rm -f /etc/k0s/sim-faults/never-ready");
   expect(await restoring).toMatchObject({ exitCode: 1, stderr: expect.stringContaining("failed and was undone") });
-  await explained(async () => expect(await until("k0s answers", () => stock().catch(() => undefined))).toBe("third"));
+  await withJournalOnFailure(async () =>
+    expect(await until("k0s answers", () => readConfigMap().catch(() => undefined))).toBe("third"),
+  );
 }, 1_400_000);
 
-test("restored over its old data, it has the objects of the backup, and no keys lie about", async () => {
-  await explained(async () => {
-    const said = await operator.must(["restore", "node1", SCHEDULED, "--yes"], SLOW_MS);
-    expect(said).toContain("every change to the cluster's objects since");
+test("a restore over old data brings back the backup's objects and leaves no stray keys", async () => {
+  await withJournalOnFailure(async () => {
+    const output = await operator.must(["restore", "node1", SCHEDULED_BACKUP, "--yes"], SLOW_MS);
+    expect(output).toContain("every change to the cluster's objects since");
   });
-  expect(await stock()).toBe("second");
+  expect(await readConfigMap()).toBe("second");
   expect(await node.shell.must("find /var /var/lib/corium /tmp /run -xdev -path '*pki/ca.key'")).toBe(
     "/var/lib/k0s/pki/ca.key",
   );
 }, 1_400_000);
 
-test("another machine, with another operator's CA and a disk for k0s, goes on from the backup", async () => {
+test("restores onto another machine with a different operator CA and a separate disk for k0s", async () => {
   await first.cut();
   node = second;
   await node.claim();
@@ -107,8 +113,8 @@ test("another machine, with another operator's CA and a disk for k0s, goes on fr
     "--config",
     node.file("other.yaml", `${DOCUMENT}${disks}`),
   ];
-  await explained(() => node.operator.must(["restore", "node1", ASKED, "--yes", ...flags], SLOW_MS));
-  expect(await stock()).toBe("first");
+  await withJournalOnFailure(() => node.operator.must(["restore", "node1", MANUAL_BACKUP, "--yes", ...flags], SLOW_MS));
+  expect(await readConfigMap()).toBe("first");
   expect(await node.shell.must("findmnt -no TARGET -T /var/lib/k0s/db/state.db")).toBe("/var/lib/k0s");
   await node.operator.must(["diff", "node1"]);
 }, 1_400_000);

@@ -1,5 +1,7 @@
 // budget: 1500 s
-/** How a machine gets from its firmware to our program: CD, stick and network, and what is refused on the way. */
+/**
+ * Tests booting from firmware into Corium from a CD, a USB drive and the network, and the refusal of a bad root image.
+ */
 import { afterAll, describe, expect, test } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,24 +18,24 @@ const directory = mkdtempSync(join(tmpdir(), "corium-boot-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const WRONG_HASH = "00".repeat(32);
-/** Four times what it takes alone under TCG. */
+/** Four times the duration of a boot under TCG on an idle host. */
 const BOOT_MS = 500_000;
 
-const bootFacts = async (vm: Vm): Promise<unknown> => JSON.parse(await vm.shell.must("cat /run/corium/boot.json"));
+const readBootJson = async (vm: Vm): Promise<unknown> => JSON.parse(await vm.shell.must("cat /run/corium/boot.json"));
 
-/** As containerd does it for each pod: a profile from standard input, without a cache. */
+/** An AppArmor profile that is loaded as containerd does for each pod: from standard input, without a cache. */
 const POD_PROFILE = `include <tunables/global>
 profile pod flags=(attach_disconnected,mediate_deleted) {
   include <abstractions/base>
   file,
 }`;
 
-/** Kernel options that k0s refuses to run without, or asks for, one of each kind. */
+/** Kernel options that k0s requires or recommends, one of each kind. */
 const KERNEL_OPTIONS =
   "CGROUPS CFS_BANDWIDTH NET_NS NF_CONNTRACK NETFILTER_XT_MATCH_COMMENT IP_SET IP_VS BRIDGE EXT4_FS";
 
-/** What `k0s sysinfo` looks for, and where. */
-async function isFitForPods({ shell }: Vm): Promise<void> {
+/** Checks the same prerequisites as `k0s sysinfo`, in the same locations. */
+async function expectReadyForPods({ shell }: Vm): Promise<void> {
   await shell.must(`echo '${POD_PROFILE}' | apparmor_parser -Kr`);
   expect(await shell.must("aa-exec -p pod -- cat /proc/self/attr/current")).toBe("pod (enforce)");
   const config = "/usr/lib/modules/$(uname -r)/config";
@@ -43,11 +45,11 @@ async function isFitForPods({ shell }: Vm): Promise<void> {
   for (const program of ["modprobe", "mount", "umount"]) await shell.must(`command -v ${program}`);
 }
 
-describe("the medium", () => {
-  const live = async (vm: Vm): Promise<void> => {
+describe("booting from media", () => {
+  const expectLiveSystem = async (vm: Vm): Promise<void> => {
     await vm.console.expect(/phase: live/, BOOT_MS);
     await vm.shell.waitReady(BOOT_MS);
-    expect(await bootFacts(vm)).toMatchObject({
+    expect(await readBootJson(vm)).toMatchObject({
       mode: "live",
       rootHash: facts.rootHash,
       image: { directory: "/run/corium/medium/corium", hashOffsetBytes: facts.hashOffsetBytes },
@@ -57,11 +59,11 @@ describe("the medium", () => {
   };
 
   test(
-    "from CD by SeaBIOS: reaches the console; nobody can log in, no shell can be had",
+    "boots from CD with SeaBIOS to the console, with no login and no shell",
     async () => {
       const options = { name: "boot-cd-bios", memoryMiB: 1024, media: [{ path: image.iso }], hasScreen: true };
       await withVm(options, async (vm) => {
-        await live(vm);
+        await expectLiveSystem(vm);
         const { shell } = vm;
         expect(
           await shell.must("systemctl is-active 'getty@*' 'serial-getty@*' debug-shell emergency rescue || true"),
@@ -80,8 +82,9 @@ describe("the medium", () => {
         expect((await shell.run("touch /usr/x || touch /x")).exitCode).not.toBe(0);
         expect(await shell.must("cat /etc/machine-id")).toMatch(/^[0-9a-f]{32}$/);
         expect(await shell.must("systemctl is-active corium-console@tty1")).toBe("active");
-        await isFitForPods(vm);
-        // As in a release: the daemon's unit must leave Bun its JIT compiler. The restart ends when it says it is ready.
+        await expectReadyForPods(vm);
+        // The daemon's unit must allow Bun's JIT compiler, which releases use. The restart returns once the daemon
+        // reports ready.
         await shell.must(
           "systemctl set-environment BUN_JSC_useBaselineJIT=1 && systemctl restart corium-apid",
           BOOT_MS,
@@ -95,11 +98,11 @@ describe("the medium", () => {
   );
 
   test(
-    "from a USB stick by OVMF, through shim",
+    "boots from a USB drive with OVMF, through shim",
     async () => {
       const media = [{ path: image.iso, as: "usb" as const }];
       await withVm({ name: "boot-usb-ovmf", firmware: "ovmf", memoryMiB: 1024, media, hasScreen: true }, async (vm) => {
-        await live(vm);
+        await expectLiveSystem(vm);
         await vm.shell.must("test -d /sys/firmware/efi");
       });
     },
@@ -107,7 +110,7 @@ describe("the medium", () => {
   );
 
   test(
-    "a wrong hash of the root is refused with a message on the console",
+    "refuses a wrong root hash with a message on the console",
     async () => {
       const boot = liveBoot(image);
       const append = (boot.kernel?.append ?? "").replace(facts.rootHash, WRONG_HASH);
@@ -123,18 +126,18 @@ describe("the medium", () => {
   );
 });
 
-describe("the network", () => {
+describe("booting from the network", () => {
   const pxe = (name: string, file: string): VmOptions => ({ name, memoryMiB: 1536, pxe: { file }, shell: true });
 
   test(
-    "iPXE fetches everything by HTTP; the root is checked by its hash",
+    "iPXE fetches everything over HTTP, and the root image is verified by its hash",
     async () => {
       const server = startServer({ directory: image.pxe });
       try {
         await withVm(pxe("boot-pxe", `http://${HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
           await vm.console.expect(/phase: live/, BOOT_MS);
           await vm.shell.waitReady(BOOT_MS);
-          expect(await bootFacts(vm)).toMatchObject({ mode: "live", fetchedFrom: `${server.url}/root.squashfs` });
+          expect(await readBootJson(vm)).toMatchObject({ mode: "live", fetchedFrom: `${server.url}/root.squashfs` });
           await vm.shell.must("cd /run/corium/medium/corium && sha256sum -c /usr/share/corium/boot/SHA256SUMS");
         });
       } finally {
@@ -145,16 +148,16 @@ describe("the network", () => {
   );
 
   test(
-    "a root that is not the one of the command line is refused with a message on the console",
+    "refuses a root image that does not match the command line's hash, with a message on the console",
     async () => {
-      const folder = join(directory, "pxe");
-      cpSync(image.pxe, folder, { recursive: true });
-      const script = readFileSync(join(folder, "boot.ipxe"), "utf8");
+      const pxeDirectory = join(directory, "pxe");
+      cpSync(image.pxe, pxeDirectory, { recursive: true });
+      const script = readFileSync(join(pxeDirectory, "boot.ipxe"), "utf8");
       writeFileSync(
-        join(folder, "boot.ipxe"),
+        join(pxeDirectory, "boot.ipxe"),
         script.replace(`corium.sha256=${facts.sha256}`, `corium.sha256=${WRONG_HASH}`),
       );
-      const server = startServer({ directory: folder });
+      const server = startServer({ directory: pxeDirectory });
       try {
         await withVm(pxe("boot-pxe-wrong", `http://${HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
           await vm.console.expect(/the root fetched from \S+ does not match its hash/, BOOT_MS);
@@ -163,7 +166,7 @@ describe("the network", () => {
         });
       } finally {
         server.stop();
-        rmSync(folder, { recursive: true, force: true });
+        rmSync(pxeDirectory, { recursive: true, force: true });
       }
     },
     2 * BOOT_MS,

@@ -1,5 +1,8 @@
 // budget: 3000 s
-/** One disk on three boards: it moves to the second, and is a clone on the third. Each test goes on from the one before. */
+/**
+ * Boots one disk in three machines: it is moved to the second and cloned to the third. Each test continues from the
+ * previous one.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +14,10 @@ import { installedSystem } from "./harness/installed.ts";
 import { openOperator } from "../../sandbox/qemu/node.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
-/** The peer is an unused address of QEMU's own network: the node asks who has it as soon as the overlay sends. */
+/**
+ * The peer is an unused address on QEMU's user network, so the node sends an ARP request for it as soon as the overlay
+ * transmits.
+ */
 const DOCUMENT = `role: single
 cluster: { name: demo }
 node: { name: node1 }
@@ -28,12 +34,12 @@ wireguard:
         persistentKeepalive: 5
 `;
 /** The end of an ARP request: from 10.0.2.15, for 10.0.2.99. */
-const CALL_FOR_PEER = Buffer.from("0a00020f0000000000000a000263", "hex");
+const PEER_ARP_REQUEST = Buffer.from("0a00020f0000000000000a000263", "hex");
 
-const FIRST = "8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5";
-const SECOND = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
-const SECOND_SWAPPED = "b0a4e927-13c8-5d4f-96aa-3cecef70d148";
-const THIRD = "d41b7c02-9e35-4c68-8a7f-b8599f2e6013";
+const FIRST_UUID = "8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5";
+const SECOND_UUID = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
+const SECOND_UUID_SWAPPED = "b0a4e927-13c8-5d4f-96aa-3cecef70d148";
+const THIRD_UUID = "d41b7c02-9e35-4c68-8a7f-b8599f2e6013";
 const WAIT_MS = 600_000;
 const TEST_MS = 1_500_000;
 
@@ -48,7 +54,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-async function switchOn(uuid: string): Promise<Vm> {
+async function powerOn(uuid: string): Promise<Vm> {
   const hostPorts = started === undefined ? {} : { 7443: started.port(7443) };
   await started?.stop();
   started = await startVm({
@@ -61,19 +67,19 @@ async function switchOn(uuid: string): Promise<Vm> {
     isRebootExit: true,
     extraArgs: ["-uuid", uuid, "-smbios", "type=1,serial=Default string"],
   });
-  // Nothing is typed on the shell's port before the console is up: GRUB would read it.
+  // Nothing may be sent to the shell's port before the console is up, because GRUB would read it.
   await started.console.expect(/address: .* 10\.0\.2\.15/, WAIT_MS);
   await started.shell.waitReady(WAIT_MS);
   return started;
 }
 
-const hasCalledPeer = (): boolean => readFileSync(capture).includes(CALL_FOR_PEER);
-const identityOf = ({ shell }: Vm): Promise<string> => shell.must("cat /etc/machine-id; wg show wg0 public-key");
-/** The watch of the overlay leaves this at its first look; it is started together with the watches of the cluster. */
-const WATCHED = "test -e /run/corium/overlays.json";
+const hasSentPeerArp = (): boolean => readFileSync(capture).includes(PEER_ARP_REQUEST);
+const readIdentity = ({ shell }: Vm): Promise<string> => shell.must("cat /etc/machine-id; wg show wg0 public-key");
+/** The overlay watch writes this file on its first poll. It starts together with the cluster watches. */
+const IS_OVERLAY_WATCHED = "test -e /run/corium/overlays.json";
 let original = "";
 
-async function expectHeld({ console, shell }: Vm): Promise<void> {
+async function expectServicesHeld({ console, shell }: Vm): Promise<void> {
   await console.expect(/board: k0s and the overlay are held back/, WAIT_MS, { fromStart: true });
   expect(await shell.must("systemctl is-system-running --wait || systemctl --failed", WAIT_MS)).toBe("running");
   expect(await shell.must(`systemctl show --value -p ExecMainStartTimestampMonotonic ${K0S_UNIT}`)).toBe("0");
@@ -81,44 +87,47 @@ async function expectHeld({ console, shell }: Vm): Promise<void> {
 }
 
 test(
-  "the board is recorded at first sight",
+  "records the machine's identity on the first boot",
   async () => {
-    const vm = await switchOn(FIRST);
+    const vm = await powerOn(FIRST_UUID);
     await operator.enroll(vm, "node", WAIT_MS, DOCUMENT);
     await synchronizeClock(vm.shell);
     await operator.waitInService("node", WAIT_MS);
-    original = await identityOf(vm);
-    expect(await vm.shell.must("sync; cat /var/lib/corium/state/board")).toContain(`uuid=${FIRST}`);
+    original = await readIdentity(vm);
+    expect(await vm.shell.must("sync; cat /var/lib/corium/state/board")).toContain(`uuid=${FIRST_UUID}`);
     expect((await operator.cctl(["reset", "node", "--clone", "--dry-run"])).stderr).toContain("is not held back");
-    expect(hasCalledPeer()).toBe(true);
+    expect(hasSentPeerArp()).toBe(true);
   },
   TEST_MS,
 );
 
 test(
-  "on another board k0s and the overlay started as the original: they are held, and cctl says how to go on",
+  "holds k0s and the overlay back on another machine, and cctl explains how to continue",
   async () => {
-    const vm = await switchOn(SECOND);
-    await expectHeld(vm);
+    const vm = await powerOn(SECOND_UUID);
+    await expectServicesHeld(vm);
     expect(await operator.must(["status", "node"])).toMatch(/board: .*cctl moved.*--clone/);
     const health = await operator.cctl(["health", "node"]);
-    expect([health.exitCode === 0, health.stdout + health.stderr]).toEqual([false, expect.stringContaining(SECOND)]);
+    expect([health.exitCode === 0, health.stdout + health.stderr]).toEqual([
+      false,
+      expect.stringContaining(SECOND_UUID),
+    ]);
     expect(await operator.must(["reset", "node", "--clone", "--dry-run"])).toContain("node1 is the original");
-    expect((await vm.shell.run(WATCHED)).exitCode).toBe(1);
+    expect((await vm.shell.run(IS_OVERLAY_WATCHED)).exitCode).toBe(1);
     await operator.must(["moved", "node", "--yes"]);
     await vm.waitExit(WAIT_MS);
-    expect(hasCalledPeer()).toBe(false);
+    expect(hasSentPeerArp()).toBe(false);
   },
   TEST_MS,
 );
 
 test(
-  "moved, it is the node that it was, also with the UUID's bytes swapped",
+  "a moved node keeps its identity, even if the UUID's bytes are swapped",
   async () => {
-    const vm = await switchOn(SECOND_SWAPPED);
+    const vm = await powerOn(SECOND_UUID_SWAPPED);
     await vm.console.expect(/k0s: \S+ active/, WAIT_MS, { fromStart: true });
-    expect(await identityOf(vm)).toBe(original);
-    await vm.shell.must(`until ${WATCHED}; do sleep 1; done`);
+    expect(await readIdentity(vm)).toBe(original);
+    await vm.shell.must(`until ${IS_OVERLAY_WATCHED}; do sleep 1; done`);
     // The next boot has no API.
     await vm.shell.must("ln -s /dev/null /var/lib/corium/etc/systemd/system/corium-apid.service && sync");
   },
@@ -126,29 +135,29 @@ test(
 );
 
 test(
-  "a clone without the API is held, and made new at its console",
+  "holds back a clone without the API, which can be reset at its console",
   async () => {
-    const clone = await switchOn(THIRD);
-    await expectHeld(clone);
+    const clone = await powerOn(THIRD_UUID);
+    await expectServicesHeld(clone);
     expect((await clone.shell.run("test -e /run/corium/api.sock")).exitCode).toBe(1);
-    for (const [line, answer] of [
+    for (const [line, expectedOutput] of [
       ["b", /m, c, w, or q/],
       ["c", /\(or q to go back\)/],
       ["erase clone node1", /the clone is reset/],
     ] as const) {
-      // What is typed before a question stands is dropped.
+      // Input that arrives before a prompt is shown is discarded.
       await Bun.sleep(1_000);
       clone.console.send(`${line}\n`);
-      await clone.console.expect(answer, WAIT_MS);
+      await clone.console.expect(expectedOutput, WAIT_MS);
     }
     await clone.waitExit(WAIT_MS);
-    expect(hasCalledPeer()).toBe(false);
+    expect(hasSentPeerArp()).toBe(false);
 
-    const vm = await switchOn(THIRD);
+    const vm = await powerOn(THIRD_UUID);
     await operator.enroll(vm, "new", WAIT_MS, DOCUMENT);
     await synchronizeClock(vm.shell);
     await operator.waitInService("new", WAIT_MS);
-    expect((await identityOf(vm)).split("\n").map((line) => original.includes(line))).toEqual([false, false]);
+    expect((await readIdentity(vm)).split("\n").map((line) => original.includes(line))).toEqual([false, false]);
   },
   TEST_MS,
 );

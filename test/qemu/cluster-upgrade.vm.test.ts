@@ -21,7 +21,7 @@ const NAMES = NUMBERS.map((number) => `n${number}`);
 const COMMAND_MS = 180_000;
 const LONG_MS = 2_400_000;
 /** On a node that has this file, the next release's k0s does not start. */
-const MISFIT = "/var/misfit";
+const K0S_FAILURE_MARKER = "/var/misfit";
 
 const image = await testImage();
 const operator = await openOperator();
@@ -57,17 +57,17 @@ const next = (): Promise<Bundle> =>
   (built ??= buildRelease(directory, "0.2.0-dev", {
     edits: NEXT,
     files: {
-      "/usr/lib/systemd/system/k0scontroller.service.d/99-misfit.conf": `[Service]\nRestartSec=1\nExecStartPre=/usr/bin/test ! -e ${MISFIT}\n`,
+      "/usr/lib/systemd/system/k0scontroller.service.d/99-misfit.conf": `[Service]\nRestartSec=1\nExecStartPre=/usr/bin/test ! -e ${K0S_FAILURE_MARKER}\n`,
     },
   }));
 
 /** `--retry-failed` lets the second test use the bundle that failed in the first. */
 async function upgradeAll() {
   const flags = ["--yes", "--retry-failed", "--settle", "30m", "--output", "json"];
-  const ran = await operator.cctl(["upgrade", ...NAMES, (await next()).path, ...flags], 2 * LONG_MS);
-  process.stdout.write(ran.stderr);
-  const results = JSON.parse(ran.stdout) as readonly { readonly outcome: string }[];
-  return { exitCode: ran.exitCode, outcomes: results.map(({ outcome }) => outcome).toSorted() };
+  const result = await operator.cctl(["upgrade", ...NAMES, (await next()).path, ...flags], 2 * LONG_MS);
+  process.stdout.write(result.stderr);
+  const results = JSON.parse(result.stdout) as readonly { readonly outcome: string }[];
+  return { exitCode: result.exitCode, outcomes: results.map(({ outcome }) => outcome).toSorted() };
 }
 
 /** Expects every node to be healthy on that release, none to be cordoned, and the upgrade lock to be free. */
@@ -133,12 +133,12 @@ step("three controllers form a cluster", async () => {
 });
 
 step("an upgrade that fails on the first controller leaves the others running the old release", async () => {
-  await runOnAll(`touch ${MISFIT}; sync`);
+  await runOnAll(`touch ${K0S_FAILURE_MARKER}; sync`);
   const before = await bootIds();
   expect(await whileProbingVip(upgradeAll)).toEqual({ exitCode: 1, outcomes: ["back", "untouched", "untouched"] });
   await expectSettledOn("0.1.0-dev");
   expect((await bootIds()).filter((id) => before.includes(id))).toHaveLength(2);
-  await runOnAll(`rm ${MISFIT}; sync`);
+  await runOnAll(`rm ${K0S_FAILURE_MARKER}; sync`);
 });
 
 step("one command upgrades all three, and the virtual IP is served while each reboots", async () => {

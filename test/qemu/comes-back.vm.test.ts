@@ -1,5 +1,5 @@
 // budget: 1500 s
-/** What ends or hangs comes back by itself: a live system without a driver for its hardware watchdog. */
+/** Tests automatic recovery from exits and hangs, on a live system without a driver for its hardware watchdog. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { liveBoot, testImage } from "./harness/image.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
@@ -18,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => vm.stop());
 
 test(
-  "a console on which Ctrl+C was held stayed dark",
+  "the console keeps running while Ctrl+C is held",
   async () => {
     const pid = "systemctl show -P MainPID corium-console@ttyS0";
     const before = await sh(pid);
@@ -32,7 +32,7 @@ test(
 );
 
 test(
-  "systemd gives up on no service of ours",
+  "Corium's services have no systemd start limit",
   async () => {
     const units = ["apid", "bootstrap", "reset", "arrays-detached", "console@ttyS0", "rescue@ttyS0", "overlay@wg0"];
     const limits = await sh(
@@ -44,7 +44,7 @@ test(
 );
 
 test(
-  "what waited for an overlay that came too late was never started",
+  "a unit that waits for a late overlay starts once the overlay is up",
   async () => {
     await sh(`set -e
 systemctl set-environment CORIUM_WAIT=1
@@ -62,10 +62,10 @@ while [ -n "$(systemctl show -P Job waits)" ]; do sleep 1; done`);
 );
 
 test(
-  "a machine without a hardware watchdog hung for ever",
+  "the software watchdog reboots a hung machine that has no hardware watchdog",
   async () => {
     expect(await sh("cd /sys/class/watchdog; ls; cat */identity */state")).toBe("watchdog0\nSoftware Watchdog\nactive");
-    // Frozen, PID 1 feeds it no more; it takes no SIGSTOP.
+    // Freezing PID 1 stops it from feeding the watchdog. SIGSTOP would not work, because PID 1 ignores it.
     await sh("cd /sys/fs/cgroup; mkdir hung; echo 1 >hung/cgroup.procs; echo 1 >hung/cgroup.freeze");
     await vm.console.expect(/softdog: Initiating system reboot/, SLOW_MS);
     await vm.waitExit(SLOW_MS);

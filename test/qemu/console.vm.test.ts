@@ -1,5 +1,8 @@
 // budget: 3000 s
-/** A person at a serial line: installs from the CD without a document, and takes the node back at the rescue menu. */
+/**
+ * Tests the serial console as a user would: installs from the CD without a document, then re-keys the node in the
+ * rescue menu.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,15 +18,15 @@ const image = await testImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-console-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** A limit that ends a hang: beside other machines a boot may take minutes. */
+/** This timeout only catches hangs; a boot can take minutes next to other VMs. */
 const BOOT_MS = 600_000;
-/** docs/cctl.md. */
+/** The exit code of cctl for a refused certificate (docs/cctl.md). */
 const EXIT_UNAUTHORISED = 4;
 
 async function install(vm: Vm): Promise<void> {
   const { console: screen } = vm;
   const key = typist(vm, BOOT_MS);
-  // What a terminal may send by itself, and a wrong name: no harm.
+  // Neither a terminal's own cursor report nor a wrong disk name may do any harm.
   screen.send("\x1b[24;80R\r");
   const [list] = await key("i", /install Corium; disks of this machine:[^]*number of the disk to install on/);
   expect(list).toMatch(/67108864 bytes \(64 MiB\) .*serial small\n +not accepted: [^]*67108864 bytes, \d+ are/);
@@ -39,14 +42,14 @@ async function install(vm: Vm): Promise<void> {
 async function reKey(vm: Vm): Promise<void> {
   const { console: screen } = vm;
   const key = typist(vm, BOOT_MS);
-  // Nobody knows when GRUB listens; in its menu Escape does nothing.
-  const knocking = setInterval(() => screen.send("\x1b"), 400);
+  // There is no way to tell when GRUB reads input, so Escape is sent repeatedly. It does nothing inside the menu.
+  const escapeTimer = setInterval(() => screen.send("\x1b"), 400);
   try {
     await screen.expect(/GNU GRUB|key is highlighted|before booting/, BOOT_MS);
   } finally {
-    clearInterval(knocking);
+    clearInterval(escapeTimer);
   }
-  // Down, where a terminal has no arrows.
+  // In GRUB, `v` moves down on terminals without arrow keys.
   screen.send("v");
   await key("", /system: [^]*a letter, then Enter:/);
   expect(screen.text()).not.toContain("problem:");
@@ -62,7 +65,7 @@ async function reKey(vm: Vm): Promise<void> {
 }
 
 test(
-  "installed to the disk that was chosen there; re-keyed at the rescue menu, it obeys another operator, and nothing else changed",
+  "installs to the chosen disk; a re-key in the rescue menu switches the operator and changes nothing else",
   async () => {
     const first = await openOperator();
     const second = await openOperator();
@@ -89,7 +92,7 @@ test(
         expect((await first.cctl(["status", "claimed"])).exitCode).toBe(EXIT_UNAUTHORISED);
         expect(await shell.must("cat /etc/corium/config.yaml")).toBe("install:\n  disk:\n    serial: chosen");
         expect(await vm.writeCount("small")).toBe(0);
-        // Where systemd goes when it can't go on.
+        // systemd starts this target when it cannot continue booting.
         vm.console.skip();
         await shell.must("systemctl --no-block start emergency.target");
         await vm.console.expect(/Corium rescue menu[^]*a letter, then Enter:/, BOOT_MS);

@@ -1,8 +1,8 @@
 // budget: 2400 s
 /**
- * Power goes at the worst moments, and the machine ends as it would have without. One set of disks goes through all
- * cuts in sequence; each test goes on with what the one before left. QEMU is killed: what the guest had not yet sent to
- * its disks is lost, what it had is there.
+ * Cuts the power at the worst moments and checks that the machine still reaches the same end state. One set of disks
+ * goes through all power losses, and each test continues from the previous one. QEMU is killed, so exactly the writes
+ * that the guest had not yet sent to its disks are lost.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -18,11 +18,11 @@ import { openOperator } from "../../sandbox/qemu/node.ts";
 import type { DiskOptions } from "../../sandbox/qemu/options.ts";
 import { freePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
-/** For what hangs; no measure of an emulated machine that runs beside another. */
+/** This timeout only catches hangs. It is generous because the emulated VM may run next to another one. */
 const WAIT_MS = 500_000;
 
 const MARKER = "/var/lib/corium/bootstrapped";
-// On the data disk, which is mounted long after the API's daemon began.
+// This path is on the data disk, which is mounted long after the API daemon has started.
 const MANIFESTS = "/var/lib/k0s/manifests/site";
 const withAddon = `${MIRRORED_NODE}${HELLO_ADDON}manifests:
   - name: site
@@ -40,7 +40,7 @@ afterAll(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-/** The same at each start: cctl knows the node by its address. */
+/** The port stays the same across starts, because cctl identifies the node by its address. */
 const port = await freePort();
 
 interface Machine {
@@ -58,23 +58,26 @@ async function newMachine(name: string): Promise<Machine> {
   };
 }
 
-let whole: Machine | undefined;
-/** Chosen before the first cut; nothing later may choose anew. */
+let chosenMachine: Machine | undefined;
+/** The UUID is chosen before the first power loss, and no later boot may choose a new one. */
 let arrayUuid = "";
 
 function machine(): Machine {
-  if (whole === undefined) throw new Error("there is no machine: its first boot failed");
-  return whole;
+  if (chosenMachine === undefined) throw new Error("there is no machine: its first boot failed");
+  return chosenMachine;
 }
 
-/** `early` runs before bootstrap has changed anything: it still waits for the time. */
+/**
+ * Boots the machine and runs `use`. `early` runs while the bootstrap is still waiting for the clock and has changed
+ * nothing.
+ */
 function boot<T>(
-  at: Machine,
+  target: Machine,
   name: string,
   use: (vm: Vm) => Promise<T>,
   early: (vm: Vm) => Promise<unknown> = async () => undefined,
 ): Promise<T> {
-  const options = { name, memoryMiB: 1536, disks: at.disks, forwards: [7443], hostPorts: { 7443: port } };
+  const options = { name, memoryMiB: 1536, disks: target.disks, forwards: [7443], hostPorts: { 7443: port } };
   return withVm(options, async (vm) => {
     await vm.shell.waitReady(WAIT_MS);
     await early(vm);
@@ -84,15 +87,18 @@ function boot<T>(
 }
 
 async function operations(): Promise<readonly Operation[]> {
-  const ran = await operator.cctl(["operations", "node1", "--output", "json"], 20_000);
-  if (ran.exitCode !== 0) return [];
-  return (JSON.parse(ran.stdout) as { readonly operations: readonly Operation[] }).operations;
+  const result = await operator.cctl(["operations", "node1", "--output", "json"], 20_000);
+  if (result.exitCode !== 0) return [];
+  return (JSON.parse(result.stdout) as { readonly operations: readonly Operation[] }).operations;
 }
 
 const bootstraps = async (): Promise<readonly Operation[]> =>
   (await operations()).filter(({ kind }) => kind === "bootstrap");
 
-/** Until the bootstrap is at this step; one that is past it or failed ends the wait: then the cut would prove nothing. */
+/**
+ * Waits until the bootstrap is at this step. Throws if it is past the step or has failed, because a power loss would
+ * then prove nothing.
+ */
 async function waitForStep(id: string, timeoutMs: number): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
@@ -116,8 +122,8 @@ async function waitForApplyStep(id: string): Promise<void> {
   }
 }
 
-/** What of the array a member shows, read from outside: superblock 1.2, and the ext4 superblock inside. */
-function lookAt(member: string): { readonly array: string; readonly isExt4: boolean; readonly label: string } {
+/** Reads the md 1.2 superblock, and the ext4 superblock inside the array, from a member's image on the host. */
+function inspectMember(member: string): { readonly array: string; readonly isExt4: boolean; readonly label: string } {
   const md = readAt(member, 4096, 256);
   if (md.readUInt32LE(0) !== 0xa92b4efc) throw new Error(`${member} is no member of an array`);
   const words = [0, 4, 8, 12].map((at) => md.subarray(16 + at, 20 + at).toString("hex"));
@@ -139,11 +145,11 @@ async function waitHealthy(): Promise<void> {
   }
 }
 
-/** The same array and filesystem as were chosen at the start, mounted, and one k0s that runs. */
-async function expectWhole(vm: Vm): Promise<void> {
+/** Expects the originally chosen array and filesystem to be mounted, and exactly one k0s to be running. */
+async function expectFullyProvisioned(vm: Vm): Promise<void> {
   await operator.waitInService("node1", WAIT_MS);
   const { shell } = vm;
-  // In service from its marker on; at a later boot everything else comes up after the API.
+  // A node counts as in service once its marker exists, so on later boots everything else comes up after the API.
   await shell.must("until k0s kubectl get nodes | grep -q '^node1  *Ready'; do sleep 1; done", WAIT_MS);
   await waitHealthy();
   expect(await shell.must("mdadm --detail --export /dev/md/data | sed -n s/^MD_UUID=//p")).toBe(arrayUuid);
@@ -152,17 +158,17 @@ async function expectWhole(vm: Vm): Promise<void> {
   expect(await unitRun(shell, K0S_UNIT)).toMatchObject({ activeState: "active", restarts: 0 });
   expect(await shell.must(`ls ${MARKER}`)).toBe(MARKER);
   expect(await bootstraps()).toMatchObject([{ phase: "succeeded" }]);
-  // What is kept of /etc is put in place without a word: the image's own links are not part of it.
+  // The persistent part of /etc is restored without errors, because it excludes the image's own symlinks.
   expect(vm.console.text()).not.toContain("can't create");
   const { journal, owned } = await readDatabase(shell);
   expect(owned).toEqual([{ kind: "raid", name: "data", uuid: arrayUuid }]);
   expect(journal.filter(({ is_closed }) => is_closed === 0)).toEqual([]);
 }
 
-/** The first boot up to the cut; whether it came while mkfs was at work. */
-async function cutInMkfs(at: Machine): Promise<boolean> {
-  await boot(at, "cut-mkfs", async (vm) => {
-    // As slow as an old USB stick, so that mkfs is there long enough to be met.
+/** Runs the first boot and cuts the power. Returns whether mkfs was still running at that moment. */
+async function cutInMkfs(target: Machine): Promise<boolean> {
+  await boot(target, "cut-mkfs", async (vm) => {
+    // Throttles the disks to the speed of an old USB drive, so that mkfs runs long enough to be caught.
     for (const id of ["disk1", "disk2"].map((each) => `/machine/peripheral/${each}/virtio-backend`))
       await vm.qmp.execute("block_set_io_throttle", {
         id,
@@ -174,7 +180,7 @@ async function cutInMkfs(at: Machine): Promise<boolean> {
         iops_wr: 0,
       });
     await operator.enroll(vm, "node1", WAIT_MS, MIRRORED_NODE);
-    // Sees mkfs, and sees something of it go to the array; at the end mkfs must still be there.
+    // Waits for mkfs to start and to write to the array. It must still be running afterwards.
     const seen = await vm.shell.must(
       `found=
        until [ -n "$found" ]; do
@@ -194,26 +200,26 @@ async function cutInMkfs(at: Machine): Promise<boolean> {
     expect(seen).toMatch(/^mkfs.ext4 [1-9]/);
     await vm.kill();
   });
-  // The label is set after mkfs has ended, and is the mark that it did.
-  return at.members.every((member) => lookAt(member).label === "");
+  // The label is set after mkfs has finished, so it marks a complete filesystem.
+  return target.members.every((member) => inspectMember(member).label === "");
 }
 
-describe("power is cut", () => {
-  test("in the middle of mkfs", async () => {
-    // A cut that came too late proves nothing: again, on a new machine.
-    for (let attempt = 1; whole === undefined; attempt += 1) {
+describe("a power loss", () => {
+  test("during mkfs leaves both members in the same array", async () => {
+    // A power loss that came too late proves nothing, so the test retries on a new machine.
+    for (let attempt = 1; chosenMachine === undefined; attempt += 1) {
       if (attempt > 3) throw new Error("mkfs was over before the cut, three times");
-      const at = await newMachine(`machine${attempt}`);
-      if (await cutInMkfs(at)) whole = at;
+      const candidate = await newMachine(`machine${attempt}`);
+      if (await cutInMkfs(candidate)) chosenMachine = candidate;
     }
-    const found = whole.members.map(lookAt);
+    const found = chosenMachine.members.map(inspectMember);
     arrayUuid = found[0]?.array ?? "";
     expect(found.map(({ array }) => array)).toEqual([arrayUuid, arrayUuid]);
   }, 1_200_000);
 
-  test("right after k0s install: the filesystem was made under the UUIDs of before", async () => {
+  test("right after k0s install leaves the filesystem on the originally chosen array", async () => {
     await boot(machine(), "cut-install", async (vm) => {
-      // Bootstrap is held at the very moment that the unit appears: nothing after `k0s install` has happened yet.
+      // Stops the bootstrap as soon as the unit file appears, so that nothing after `k0s install` has run yet.
       const held = await vm.shell.must(
         `[ ! -e /etc/systemd/system/${K0S_UNIT} ] || { echo too late; exit 1; }
          until [ -e /etc/systemd/system/${K0S_UNIT} ]; do :; done
@@ -228,10 +234,10 @@ describe("power is cut", () => {
       await waitForStep("k0s:install", 30_000);
       await vm.kill();
     });
-    expect(lookAt(machine().members[0] ?? "")).toEqual({ array: arrayUuid, isExt4: true, label: "corium-data" });
+    expect(inspectMember(machine().members[0] ?? "")).toEqual({ array: arrayUuid, isExt4: true, label: "corium-data" });
   }, 1_200_000);
 
-  test("after k0s was started, before the marker", async () => {
+  test("after k0s has started but before the marker leaves the bootstrap unfinished", async () => {
     const cut = async (vm: Vm): Promise<void> => {
       await waitForStep("k0s:ready", WAIT_MS);
       expect(await unitRun(vm.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
@@ -244,9 +250,9 @@ describe("power is cut", () => {
   let before = "";
   let documents: unknown;
 
-  test("during an apply: bootstrap had gone on and ran once; k0s.yaml was written, nothing recorded", async () => {
+  test("during an apply follows one resumed bootstrap, and leaves k0s.yaml written but nothing recorded", async () => {
     await boot(machine(), "cut-apply", async (vm) => {
-      await expectWhole(vm);
+      await expectFullyProvisioned(vm);
       const { shell } = vm;
       before = await contentOfFiles(shell);
       const database = await readDatabase(shell);
@@ -268,12 +274,12 @@ describe("power is cut", () => {
     });
   }, 1_200_000);
 
-  test("the apply was undone before k0s started, and the same apply goes through", async () => {
+  test("during an apply is rolled back before k0s starts, and the same apply then succeeds", async () => {
     await boot(machine(), "cut-after", async (vm) => {
-      await expectWhole(vm);
+      await expectFullyProvisioned(vm);
       const { shell } = vm;
       expect(await contentOfFiles(shell)).toBe(before);
-      // Its folder stays until it is sure that k0s has nothing of it to delete.
+      // The stack's directory stays until it is certain that k0s has no objects left to delete.
       expect(await shell.must(`mountpoint -q /var/lib/k0s && ls -A ${MANIFESTS} | wc -l`)).toBe("0");
       const now = await readDatabase(shell);
       expect({ documents: now.documents, baseline: now.baseline }).toEqual(documents as typeof now);
@@ -282,7 +288,7 @@ describe("power is cut", () => {
       expect(undone?.failureReason).toContain("everything was put back");
       expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
       expect(await shell.must("systemctl show corium-bootstrap -p ConditionResult --value")).toBe("no");
-      // k0s waited for that: it never read the file that was taken back, so nothing was released and uninstalled again.
+      // k0s waited for the rollback and never read the reverted file, so no release was installed and then uninstalled.
       const log = await shell.must(`journalctl --boot --unit ${K0S_UNIT} --output cat`);
       expect(log.match(/control plane is up/g)).toHaveLength(1);
       expect(log).not.toContain("hello");
@@ -292,7 +298,7 @@ describe("power is cut", () => {
       expect(await shell.must("cat /etc/k0s/k0s.yaml")).toContain("site/hello");
       expect(await shell.must("k0s kubectl get chart -n kube-system k0s-addon-chart-hello -o name")).toContain("hello");
 
-      // The next cut is after the record: k0s answers again, helm has not begun.
+      // The next power loss comes after the apply is recorded, when k0s responds again but Helm has not started.
       await setFault(shell, "chart-waits", "hello");
       writeFileSync(join(operator.directory, "newer.yaml"), withNewerAddon);
       const applying = operator.cctl(["apply", "node1", "--file", "newer.yaml", "--yes"], 120_000);
@@ -302,15 +308,15 @@ describe("power is cut", () => {
     });
   }, 1_200_000);
 
-  test("after an apply was recorded: the new document stays, and helm goes on", async () => {
+  test("after an apply was recorded keeps the new document, and Helm continues", async () => {
     await boot(machine(), "cut-recorded", async (vm) => {
-      await expectWhole(vm);
+      await expectFullyProvisioned(vm);
       const { shell } = vm;
       expect(await shell.must("cat /etc/k0s/k0s.yaml")).toContain("1.2.4");
       expect(await shell.must("cat /etc/corium/config.yaml")).toBe(withNewerAddon.trimEnd());
       expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
       const applies = (await operations()).filter(({ kind }) => kind === "apply");
-      // Nobody waited for the release any more, and it says so.
+      // The operation fails, and reports that nothing waited for the Helm release.
       expect(applies[0]?.phase).toBe("failed");
       expect(applies[0]?.failureReason).toMatch(/it had been recorded.*helm/);
       const again = await operator.must(["apply", "node1", "--file", "newer.yaml", "--yes"]);

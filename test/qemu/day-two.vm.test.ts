@@ -1,7 +1,7 @@
 // budget: 2400 s
 /**
- * A node in service takes the changes of a later document, refuses those that would make it another node, and undoes
- * what k0s does not survive, until it is reset. One machine; each test goes on with what the one before left.
+ * Tests that a node in service applies document changes, refuses changes to its identity, rolls back changes that break
+ * k0s, and can be reset. One VM is used; each test continues from the previous one.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { unpackTar } from "../../lib/archive/tar.ts";
@@ -32,29 +32,29 @@ afterAll(async () => {
 
 const applyArgv = (document: string): string[] => ["apply", "node1", "--file", document, "--yes"];
 
-/** All that must not differ when nothing was written and nothing restarted. */
-async function everything(): Promise<unknown> {
+/** Captures the state that must stay the same if nothing is written or restarted. */
+async function snapshotState(): Promise<unknown> {
   const { shell } = node;
   return { files: await keptFiles(shell), database: await readDatabase(shell), k0s: await unitRun(shell, K0S_UNIT) };
 }
 
 describe("a node in service", () => {
   test("comes into service", async () => {
-    const answer = await node.switchOn(base);
-    expect(answer.storage.arrays).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
-    expect(answer.overlay).toMatchObject([{ name: "wg0", up: true }]);
+    const status = await node.switchOn(base);
+    expect(status.storage.arrays).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
+    expect(status.overlay).toMatchObject([{ name: "wg0", up: true }]);
     expect((await unitRun(node.shell, K0S_UNIT)).activeState).toBe("active");
   }, 2_000_000);
 
-  test("an add-on: the plan names the restart, a dry run does nothing, the apply makes a release of it", async () => {
+  test("plans a restart for an add-on, changes nothing in a dry run, and installs the release on apply", async () => {
     const { shell } = node;
     const document = file("addon.yaml", withAddon);
-    const before = await everything();
+    const before = await snapshotState();
     const dry = await operator.must(["apply", "node1", "--file", document, "--dry-run"]);
     expect(dry).toContain("+ addons[hello] (safe)");
     expect(dry).toContain("restarts k0scontroller");
     expect(dry).toMatch(/\+ +- chartname: "site\/hello"/);
-    expect(await everything()).toEqual(before);
+    expect(await snapshotState()).toEqual(before);
 
     const pid = (await unitRun(shell, K0S_UNIT)).mainPid;
     const applied = await operator.must(applyArgv(document), 600_000);
@@ -76,16 +76,16 @@ describe("a node in service", () => {
     expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
   }, 900_000);
 
-  test("the same again is unchanged and writes nothing", async () => {
-    const before = await everything();
+  test("reports the same document as unchanged and writes nothing", async () => {
+    const before = await snapshotState();
     expect(await operator.must(applyArgv(file("same.yaml", withAddon)))).toContain("unchanged");
-    // Another text of the same meaning too.
+    // The same holds for different text with the same meaning.
     expect(await operator.must(applyArgv(file("comment.yaml", `# a comment\n${withAddon}`)))).toContain("unchanged");
-    expect(await everything()).toEqual(before);
+    expect(await snapshotState()).toEqual(before);
   }, 400_000);
 
-  test("what makes it another node, or drops what runs, is refused whole and by name", async () => {
-    const before = await everything();
+  test("refuses the whole document and names the field if it changes the node's identity or drops a running add-on", async () => {
+    const before = await snapshotState();
     const renamed = await operator.cctl(applyArgv(file("renamed.yaml", withAddon.replace("node1", "node2"))));
     expect([renamed.exitCode, renamed.stdout]).toEqual([1, ""]);
     expect(renamed.stderr).toContain('node.name: "node1" → "node2" (immutable)');
@@ -93,18 +93,18 @@ describe("a node in service", () => {
     expect([dropped.exitCode, dropped.stdout]).toEqual([1, ""]);
     expect(dropped.stderr).toContain("addons[hello]");
     expect(dropped.stderr).toContain("kubectl delete chart -n kube-system k0s-addon-chart-hello");
-    // A change that alone would be taken does not go through beside one that is refused.
+    // A change that is allowed by itself is not applied together with a refused one.
     const mixed = `${base.replace("node1", "node2")}upgrades: { automatic: download, schedule: daily }\n`;
     const both = await operator.cctl(applyArgv(file("mixed.yaml", mixed)));
     expect(both.exitCode).toBe(1);
     expect(both.stderr).toContain("node.name");
     expect(both.stderr).toContain("addons[hello]");
-    expect(await everything()).toEqual(before);
+    expect(await snapshotState()).toEqual(before);
     expect(await node.shell.must("hostname")).toBe("node1");
   }, 400_000);
 
-  test("a readonly certificate may look and may not apply", async () => {
-    const before = await everything();
+  test("lets a readonly certificate read the status but not apply", async () => {
+    const before = await snapshotState();
     await operator.must(["pki", "issue", "--role", "readonly", "--name", "viewer", "--to", "viewer"]);
     const timer = file("viewer.yaml", `${withAddon}upgrades: { automatic: download, schedule: weekly }\n`);
     for (const dry of [[], ["--dry-run"]]) {
@@ -114,14 +114,14 @@ describe("a node in service", () => {
       expect(refused.stderr).toContain("readonly");
     }
     expect(await operator.must(["status", "node1", "--dir", "viewer"])).toContain("in-service");
-    expect(await everything()).toEqual(before);
+    expect(await snapshotState()).toEqual(before);
   }, 400_000);
 
-  test("k0s does not come back: the change undoes itself and says why in k0s's last words", async () => {
+  test("rolls back a change if k0s does not come back, and quotes the last log lines of k0s", async () => {
     const { shell } = node;
     const before = { content: await contentOfFiles(shell), database: await readDatabase(shell) };
     const pid = (await unitRun(shell, K0S_UNIT)).mainPid;
-    // Valid for k0s, and it can't start: the port is that of this node's own API.
+    // k0s accepts this configuration but cannot start, because Corium's API already uses the port.
     const broken = `${withAddon}k0s: { patch: { spec: { api: { k0sApiPort: 7443 } } } }\n`;
     const failed = await operator.cctl(applyArgv(file("broken.yaml", broken)), 600_000);
     expect(failed.exitCode).toBe(1);
@@ -146,7 +146,7 @@ describe("a node in service", () => {
     expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
   }, 900_000);
 
-  test("upgrades are a timer and restart nothing; an apply that failed before is not in the way", async () => {
+  test("sets the upgrade timer without a restart, even after a failed apply", async () => {
     const { shell } = node;
     const k0s = await unitRun(shell, K0S_UNIT);
     const timer = (schedule: string): string =>
@@ -163,7 +163,7 @@ describe("a node in service", () => {
     expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
   }, 700_000);
 
-  test("logs of the kernel, of the boot and of any unit; a support archive without the key that the journal has", async () => {
+  test("serves kernel, boot and unit logs, and redacts a logged key from the support archive", async () => {
     const key = await node.shell.must("wg show wg0 private-key");
     await node.shell.must('echo "planted $(wg show wg0 private-key)" | systemd-cat -t planter && journalctl --sync');
     const logs = (...argv: string[]): Promise<string> => operator.must(["logs", "node1", ...argv], 180_000);
@@ -188,7 +188,7 @@ describe("a node in service", () => {
     ).toEqual([]);
   }, 700_000);
 
-  test("a reset erases it, and restarts it", async () => {
+  test("erases itself and reboots on a reset", async () => {
     const plan = ["reset", "node1", "--destroy-cluster", "--yes", "--confirm", "node1"];
     expect(await operator.must(plan, 600_000)).toContain("it restarts, unclaimed, with another fingerprint");
     await node.console.expect(/reboot: Restarting system/, 300_000);

@@ -1,5 +1,5 @@
 // budget: 1500 s
-/** How a machine boots the disk that it installed itself to: trial, fall-back, and with the medium still in. */
+/** Tests booting an installed disk: trial boots, fallback, and booting with the boot media still inserted. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,15 +18,15 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const INSTALLATION = "0123456789abcdef0123456789abcdef";
 const OTHER = "fedcba9876543210fedcba9876543210";
 const WRONG_HASH = "00".repeat(32);
-/** Four times what it takes alone under TCG. */
+/** Four times the duration of a boot under TCG on an idle host. */
 const BOOT_MS = 500_000;
 
-const bootFacts = async (vm: Vm): Promise<unknown> => JSON.parse(await vm.shell.must("cat /run/corium/boot.json"));
+const readBootJson = async (vm: Vm): Promise<unknown> => JSON.parse(await vm.shell.must("cat /run/corium/boot.json"));
 
-/** A disk as the installer leaves it, made offline. */
-function installedDisk(
+/** Builds, without a VM, a disk like the one that the installer produces. */
+function buildInstalledDisk(
   name: string,
-  more: {
+  overrides: {
     readonly installation?: string;
     readonly slotB?: { readonly rootHash: string };
     readonly environment?: (fresh: BootEnv) => BootEnv;
@@ -52,36 +52,36 @@ function installedDisk(
     sizeBytes: 6 * 1024 ** 3,
     installation: INSTALLATION,
     work: join(directory, "work"),
-    ...more,
+    ...overrides,
   });
   return disk;
 }
 
 describe("the installed disk", () => {
-  /** Before it nothing is typed on ttyS1: it would go to firmware and GRUB, which read every serial port. */
-  const consoleOf = (vm: Vm, slot: string): Promise<unknown> =>
+  /** Nothing may be sent to ttyS1 before the console is up, because the firmware and GRUB read every serial port. */
+  const waitForConsole = (vm: Vm, slot: string): Promise<unknown> =>
     vm.console.expect(new RegExp(`phase: [a-z -]+\\(slot ${slot}\\)`), BOOT_MS);
   const disks = (path: string): DiskOptions[] => [{ serial: "system", path, bootIndex: 0 }];
 
   test(
-    "a trial runs once: cut, it falls back to the old slot; marked good, it stays",
+    "boots a trial slot once: it falls back to the old slot if interrupted, and stays if marked good",
     async () => {
-      const path = installedDisk("trial", {
+      const path = buildInstalledDisk("trial", {
         slotB: { rootHash: facts.rootHash },
         environment: (fresh) => ({ ...fresh, try: "B", state: { A: "good", B: "good" } }),
       });
       await withVm({ name: "boot-trial", memoryMiB: 1024, disks: disks(path) }, async (vm) => {
-        const booted = async (slot: string): Promise<void> => {
-          await consoleOf(vm, slot);
+        const expectBootedSlot = async (slot: string): Promise<void> => {
+          await waitForConsole(vm, slot);
           await vm.shell.waitReady(BOOT_MS);
-          expect(await bootFacts(vm)).toMatchObject({ mode: "disk", slot, installation: INSTALLATION });
+          expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot, installation: INSTALLATION });
         };
         const state = async (): Promise<unknown> => JSON.parse(await vm.shell.must("corium bootstate show"));
-        await booted("B");
+        await expectBootedSlot("B");
         const id = await vm.shell.must("cat /etc/machine-id");
         expect(await state()).toMatchObject({ good: "A", tried: "B", booted: "B", primary: "A" });
         await vm.reset();
-        await booted("A");
+        await expectBootedSlot("A");
         expect(await vm.shell.must("cat /etc/machine-id")).toBe(id);
         expect(await vm.shell.must("cat /etc/hostname")).toBe("from-slot");
         expect(await vm.shell.must("findmnt -no FSTYPE /var; findmnt -no FSTYPE /var/lib/corium")).toBe("ext4\next4");
@@ -90,27 +90,27 @@ describe("the installed disk", () => {
         await vm.shell.must("corium bootstate set-state B bad && corium bootstate set-primary B");
         expect(await vm.shell.must("findmnt /run/corium/esp || true")).toBe("");
         await vm.reset();
-        await booted("B");
+        await expectBootedSlot("B");
         await vm.shell.must("corium bootstate mark-good");
         await vm.reset();
-        await booted("B");
+        await expectBootedSlot("B");
       });
     },
     6 * BOOT_MS,
   );
 
   test(
-    "by OVMF, a trial with a broken root goes back to the old slot with nobody's help",
+    "falls back to the old slot unattended when the trial root is broken, with OVMF",
     async () => {
-      const path = installedDisk("broken", {
+      const path = buildInstalledDisk("broken", {
         slotB: { rootHash: WRONG_HASH },
         environment: (fresh) => ({ ...fresh, try: "B", state: { A: "good", B: "good" } }),
       });
       await withVm({ name: "boot-broken-trial", firmware: "ovmf", memoryMiB: 1024, disks: disks(path) }, async (vm) => {
         await vm.console.expect(/the root image in slot B \S+ does not match its root hash/, BOOT_MS);
-        await consoleOf(vm, "A");
+        await waitForConsole(vm, "A");
         await vm.shell.waitReady(BOOT_MS);
-        expect(await bootFacts(vm)).toMatchObject({ mode: "disk", slot: "A" });
+        expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot: "A" });
         expect(JSON.parse(await vm.shell.must("corium bootstate show"))).toMatchObject({ good: "A", tried: "B" });
       });
     },
@@ -118,9 +118,9 @@ describe("the installed disk", () => {
   );
 
   test(
-    "after install and reboot with the medium still first, the machine boots its disk and does not install again",
+    "boots instead of reinstalling when the boot media is still first in the boot order",
     async () => {
-      const path = installedDisk("medium-first");
+      const path = buildInstalledDisk("medium-first");
       const media = [{ path: image.iso, bootIndex: 0 }];
       const options = {
         name: "boot-medium-first",
@@ -129,24 +129,24 @@ describe("the installed disk", () => {
         disks: [{ serial: "system", path, bootIndex: 1 }],
       };
       await withVm(options, async (vm) => {
-        await consoleOf(vm, "A");
+        await waitForConsole(vm, "A");
         await vm.shell.waitReady(BOOT_MS);
-        expect(await bootFacts(vm)).toMatchObject({ mode: "disk", slot: "A" });
+        expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot: "A" });
       });
     },
     2 * BOOT_MS,
   );
 
   test(
-    "a second Corium disk in the box is said and never mixed in",
+    "reports a second Corium disk in the machine and never uses it",
     async () => {
-      const own = { serial: "system", path: installedDisk("own"), bootIndex: 0 };
-      const other = { serial: "other", path: installedDisk("other", { installation: OTHER }) };
-      // The other one comes first under the kernel's names.
+      const own = { serial: "system", path: buildInstalledDisk("own"), bootIndex: 0 };
+      const other = { serial: "other", path: buildInstalledDisk("other", { installation: OTHER }) };
+      // The other disk gets the first kernel device name.
       await withVm({ name: "boot-two", memoryMiB: 1024, disks: [other, own] }, async (vm) => {
-        await consoleOf(vm, "A");
+        await waitForConsole(vm, "A");
         await vm.shell.waitReady(BOOT_MS);
-        expect(await bootFacts(vm)).toMatchObject({ mode: "disk", slot: "A", installation: INSTALLATION });
+        expect(await readBootJson(vm)).toMatchObject({ mode: "disk", slot: "A", installation: INSTALLATION });
         expect(await vm.shell.must("findmnt -no SOURCE /var; findmnt -no SOURCE /var/lib/corium")).toMatch(
           /^\/dev\/vdb8\n\/dev\/vdb7$/,
         );

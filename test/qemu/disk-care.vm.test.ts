@@ -1,7 +1,7 @@
 // budget: 3000 s
 /**
- * Scrub, trim and SMART on a mirrored system with QEMU's virtio, NVMe, SCSI and ATA disks. The node's clock is put forward
- * to make things due. One machine; each test goes on where the last one ended.
+ * Tests scrub, trim and SMART on a mirrored system with QEMU's virtio, NVMe, SCSI and ATA disks. The node's clock is
+ * moved forward to make tasks due. One VM is used; each test continues from the previous one.
  */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync } from "node:fs";
@@ -59,34 +59,34 @@ afterAll(async () => {
 
 const sh = (script: string): Promise<string> =>
   vm.shell.must(`md=/sys/block/$(basename $(readlink -f /dev/md/data))/md\n${script}`, LIMIT_MS);
-const cctl = (verb: string, ...more: readonly string[]): Promise<string> =>
-  operator.must([verb, NODE, ...more], LIMIT_MS);
-/** By a look that is younger than what the shell has just done. */
-const freshStatus = (...more: readonly string[]): Promise<string> =>
-  Bun.sleep(RECENT_MS).then(() => cctl("status", ...more));
+const cctl = (verb: string, ...args: readonly string[]): Promise<string> =>
+  operator.must([verb, NODE, ...args], LIMIT_MS);
+/** Waits until the cached status has expired, so that the result reflects what the shell just did. */
+const freshStatus = (...args: readonly string[]): Promise<string> =>
+  Bun.sleep(RECENT_MS).then(() => cctl("status", ...args));
 const status = async (): Promise<NodeAnswer> => JSON.parse(await freshStatus("--output", "json")) as NodeAnswer;
-const told = async (kind: RegExp): Promise<readonly string[]> =>
+const readEventMessages = async (kind: RegExp): Promise<readonly string[]> =>
   (await cctl("events", "--output", "json"))
     .split("\n")
     .filter((line) => line.startsWith("{"))
     .map((line) => JSON.parse(line) as EventRecord)
     .flatMap((event) => (kind.test(event.kind) ? [event.message] : []));
 const FAIL = `{ journalctl -u ${UNIT} -n 30; cat /proc/mdstat; grep -s . $md/*sync* $md/uuid; exit 1; } >&2`;
-const runCare = (): Promise<string> => sh(`systemctl start --wait ${UNIT} || ${FAIL}`);
-const whileCaring = (condition: string): Promise<string> =>
+const runDiskHealthService = (): Promise<string> => sh(`systemctl start --wait ${UNIT} || ${FAIL}`);
+const waitWhileServiceRuns = (condition: string): Promise<string> =>
   sh(`until ${condition}; do systemctl is-active -q ${UNIT} || ${FAIL}; sleep 2; done`);
-/** Whether the last check of array data has passed a checkpoint. */
-const IS_UNDER_WAY = "grep -q '^[1-9]' $md/sync_completed";
+/** This command succeeds once the latest check of the array `data` has passed a checkpoint. */
+const IS_CHECK_UNDERWAY = "grep -q '^[1-9]' $md/sync_completed";
 
 test(
-  "each kind of disk is asked for its health, and one without SMART is no fault",
+  "queries the health of each kind of disk, and accepts disks without SMART",
   async () => {
     await operator.enroll(vm, NODE, 2 * LIMIT_MS, DOCUMENT);
     await vm.shell.waitReady(LIMIT_MS);
     await synchronizeClock(vm.shell);
     await operator.waitInService(NODE, 2 * LIMIT_MS);
     await sh("mdadm --wait /dev/md/data; systemctl is-active corium-disk-care.timer");
-    await runCare();
+    await runDiskHealthService();
     expect(await sh("systemctl show -P NextElapseUSecMonotonic corium-disk-care.timer")).toMatch(/^\d+(min|h)/);
     const { storage, health } = await status();
     const found = storage.care?.disks.map(({ serial, last, silence }) => `${serial} ${last?.health ?? silence}`);
@@ -104,15 +104,17 @@ test(
 );
 
 test(
-  "a disk that announces its end is an event, a failed check and a metric",
+  "reports a disk that SMART predicts will fail as an event, a failed check and a metric",
   async () => {
     await vm.qmp.execute("qom-set", {
       path: `/machine/peripheral/${diskDeviceId(0)}`,
       property: "smart_critical_warning",
       value: 4,
     });
-    await runCare();
-    expect(await told(/^disk-failing/)).toEqual([expect.stringMatching(/serial nvme .* its reliability is degraded/)]);
+    await runDiskHealthService();
+    expect(await readEventMessages(/^disk-failing/)).toEqual([
+      expect.stringMatching(/serial nvme .* its reliability is degraded/),
+    ]);
     expect(await freshStatus()).toContain("disk serial nvme (/dev/nvme0n1): announces its end");
     expect(await operator.metrics(vm)).toContain(
       'corium_disk_health{device="/dev/nvme0n1",serial="nvme",health="failing"} 1',
@@ -122,7 +124,7 @@ test(
 );
 
 test(
-  "four weeks later filesystems are trimmed and the system is scrubbed; a running check is no fault",
+  "trims filesystems and scrubs the system array after four weeks, and treats a running check as healthy",
   async () => {
     await sh(`set -e; head -c 1000000 /dev/urandom >/srv/data/kept; sha256sum /srv/data/kept >/var/kept.sum
     dd if=/dev/urandom of=/srv/data/gone bs=1M count=20 conv=fsync; rm /srv/data/gone; sync`);
@@ -131,11 +133,11 @@ test(
     await sh(`set -e; echo 2000000 >/proc/sys/dev/raid/speed_limit_max; echo 2000000 >/proc/sys/dev/raid/speed_limit_min
     echo 300 >$md/sync_speed_min; echo 300 >$md/sync_speed_max
     systemctl stop systemd-timesyncd; date -s '+28 days'; systemctl start ${UNIT}`);
-    await whileCaring(IS_UNDER_WAY);
+    await waitWhileServiceRuns(IS_CHECK_UNDERWAY);
     const { storage, health } = await status();
     expect(storage.arrays.map(({ state }) => state)).toEqual(["healthy", "checking"]);
     expect(health.checks).toContainEqual({ name: "array data", ok: true });
-    expect(await told(/^array-scrubbed/)).toEqual([expect.stringContaining("array system is scrubbed")]);
+    expect(await readEventMessages(/^array-scrubbed/)).toEqual([expect.stringContaining("array system is scrubbed")]);
     expect(storage.care?.trims.map(({ mount, state }) => `${mount} ${state}`)).toEqual([
       "/var trimmed",
       "/var/lib/corium trimmed",
@@ -148,9 +150,9 @@ test(
 );
 
 test(
-  "after a power cut the scrub goes on and finds what differs, and nothing is forgotten or told twice",
+  "resumes the scrub after a power loss and finds mismatches, without losing or repeating reports",
   async () => {
-    await whileCaring(`grep -qsa '"part":0,"position":[1-9][^}]*nvme' /var/lib/corium/corium.db*`);
+    await waitWhileServiceRuns(`grep -qsa '"part":0,"position":[1-9][^}]*nvme' /var/lib/corium/corium.db*`);
     const before = (await status()).storage.care;
     const clock = await sh("sync; date -u +%FT%T");
     await vm.kill();
@@ -165,21 +167,23 @@ test(
     await sh("until mountpoint -q /srv/data && ! grep -q 'resync =' /proc/mdstat; do sleep 1; done");
     expect((await status()).storage.care).toMatchObject({ scrubs: before?.scrubs, trims: before?.trims });
     await sh(`echo 300 >$md/sync_speed_min; echo 300 >$md/sync_speed_max; systemctl start ${UNIT}`);
-    await whileCaring(IS_UNDER_WAY);
+    await waitWhileServiceRuns(IS_CHECK_UNDERWAY);
     expect(Number(await sh("cat $md/sync_min"))).toBeGreaterThan(0);
-    // Free space near the end of one member, behind md's back.
+    // Corrupts free space near the end of one member, bypassing md.
     await sh("dd if=/dev/urandom of=/dev/nvme0n1 bs=64K seek=1500 count=1 oflag=direct; sync");
     await sh(`echo 200000 >$md/sync_speed_max; while systemctl is-active -q ${UNIT}; do sleep 1; done`);
     expect(await operator.metrics(vm)).toContain('corium_scrub_mismatched_sectors{array="data"} 128\n');
-    expect(await told(/^array-mismatch/)).toEqual([expect.stringContaining("array data: its copies differ in 128")]);
-    expect(await told(/^disk-failing/)).toHaveLength(1);
-    expect(await told(/^array-(degraded|rebuilding|failed)|^mirror/)).toEqual([]);
+    expect(await readEventMessages(/^array-mismatch/)).toEqual([
+      expect.stringContaining("array data: its copies differ in 128"),
+    ]);
+    expect(await readEventMessages(/^disk-failing/)).toHaveLength(1);
+    expect(await readEventMessages(/^array-(degraded|rebuilding|failed)|^mirror/)).toEqual([]);
   },
   TEST_MS,
 );
 
 test(
-  "the failing disk is replaced in the middle of a check",
+  "replaces the failing disk while a check is running",
   async () => {
     await sh(`echo 300 >$md/sync_speed_max; echo check >$md/sync_action`);
     const replacing = operator.must(

@@ -1,7 +1,7 @@
 // budget: 3600 s
 /**
- * A node in service is changed behind its back, and says so; what nobody confirms it takes back by itself, whatever
- * happens to its program and to its power meanwhile. One machine; each test goes on with what the one before left.
+ * Tests that a node in service reports changes made outside its API, and rolls back unconfirmed changes even if its
+ * daemon is killed or power is lost. One VM is used; each test continues from the previous one.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -24,7 +24,7 @@ api: { enabled: true }
 const withAddon = `${base}${HELLO_ADDON}`;
 const withTimer = `${base}upgrades: { automatic: download, schedule: weekly }\n`;
 const SLOW_MS = 600_000;
-/** docs/cctl.md. */
+/** The exit code of `cctl health` for an unhealthy node (docs/cctl.md). */
 const EXIT_NOT_HEALTHY = 5;
 
 const node = await openOneNode(await testImage(), { name: "keep" });
@@ -37,35 +37,35 @@ afterAll(async () => {
 
 const run = (script: string): Promise<string> => node.shell.must(script, 120_000);
 
-const applyArgv = (name: string, document: string, ...more: readonly string[]): string[] => [
+const applyArgv = (name: string, document: string, ...flags: readonly string[]): string[] => [
   "apply",
   "node1",
   "--file",
   file(name, document),
   "--yes",
-  ...more,
+  ...flags,
 ];
 
 async function config(): Promise<ConfigStatusAnswer> {
-  const ran = await operator.cctl(["diff", "node1", "--output", "json"], 120_000);
-  return JSON.parse(ran.stdout) as ConfigStatusAnswer;
+  const result = await operator.cctl(["diff", "node1", "--output", "json"], 120_000);
+  return JSON.parse(result.stdout) as ConfigStatusAnswer;
 }
 
 const lastApply = async (): Promise<Operation | undefined> =>
   (await node.operations()).find(({ kind }) => kind === "apply");
 
-const untilApply = (phase: Operation["phase"]): Promise<Operation> =>
+const waitForApplyPhase = (phase: Operation["phase"]): Promise<Operation> =>
   until(`the apply is ${phase}`, async () => {
     const last = await lastApply();
     return last?.phase === phase && last;
   });
 
-/** A node says that it is in service as soon as its API is up, and k0s starts after that. */
-const untilK0sAnswers = (): Promise<string> =>
+/** A node reports that it is in service as soon as its API is up, but k0s starts after that. */
+const waitForK0s = (): Promise<string> =>
   node.shell.must("until k0s kubectl get --raw /readyz; do sleep 1; done", SLOW_MS);
 
-/** The verdict covers every part, and one that answers late fails it for that moment. */
-const untilHealthy = (): Promise<string> =>
+/** Retries, because the health verdict covers every component and one slow response makes it fail temporarily. */
+const waitUntilHealthy = (): Promise<string> =>
   until("the node is healthy", async () => {
     const { exitCode, stdout, stderr } = await other.cctl(["health", "node1"], SLOW_MS);
     if (exitCode === EXIT_NOT_HEALTHY) return false;
@@ -73,33 +73,34 @@ const untilHealthy = (): Promise<string> =>
     return stdout;
   });
 
-/** What must be as before once a change was taken back. */
-async function standing(): Promise<unknown> {
+/** Captures the state that a rollback must restore. */
+async function snapshotState(): Promise<unknown> {
   const { documents, baseline } = await readDatabase(node.shell);
   return { content: await contentOfFiles(node.shell), documents, baseline };
 }
 
-describe("what is changed behind its back", () => {
-  test("its document edited by hand: an event, pending with what it would take, and nothing is done; put back, it is in sync", async () => {
+describe("changes made outside the API", () => {
+  test("a hand-edited document raises an event and is reported as pending, but is not applied", async () => {
     await switchOn(base);
     expect(await config()).toMatchObject({ state: "in-sync" });
-    const run0 = await unitRun(node.shell, K0S_UNIT);
+    const k0sBefore = await unitRun(node.shell, K0S_UNIT);
     await run("echo 'upgrades: { automatic: download, schedule: weekly }' >>/etc/corium/config.yaml");
-    const told = await until(
+    const eventLine = await until(
       "the event",
       async () => /.*config\.yaml.*/.exec(await operator.must(["events", "node1"], 60_000))?.[0],
     );
-    expect(told).toContain("config.yaml");
+    expect(eventLine).toContain("config.yaml");
     expect(await config()).toMatchObject({
       state: "pending",
       reasons: [{ code: "document-edited", path: "/etc/corium/config.yaml", class: "reboot-free" }],
     });
     expect(await run("systemctl list-unit-files corium-upgrade.timer --no-legend || true")).toBe("");
-    expect(await unitRun(node.shell, K0S_UNIT)).toEqual(run0);
+    expect(await unitRun(node.shell, K0S_UNIT)).toEqual(k0sBefore);
   }, 2_000_000);
 
-  test("after a boot it is still pending, and nothing is done; a release that renders otherwise writes k0s.yaml anew, once", async () => {
-    // As a release with another renderer would find the node, and a file that was changed by hand in the copy kept of it.
+  test("the edit stays pending after a boot, and a changed renderer rewrites k0s.yaml once", async () => {
+    // Makes the node look as it would to a release with a different renderer, and hand-edits the persistent copy of
+    // k0s.yaml.
     await run(`cat >/run/.older.js <<'END'
 import { Database } from "bun:sqlite";
 const values = ['$."/etc/k0s/k0s.yaml"', "of another renderer"];
@@ -110,7 +111,7 @@ BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /
 sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`);
     await node.cut();
     await switchOn();
-    await untilK0sAnswers();
+    await waitForK0s();
     expect(await config()).toMatchObject({ state: "pending", reasons: [{ code: "document-edited" }] });
     expect(await run("systemctl list-unit-files corium-upgrade.timer --no-legend || true")).toBe("");
     const renders = async (): Promise<readonly string[]> => {
@@ -128,7 +129,7 @@ sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`
     await until("in sync", async () => (await config()).state === "in-sync");
   }, 2_000_000);
 
-  test("k0s.yaml edited by hand: drifted, with the diff; the next apply says that it is replaced, and keeps it", async () => {
+  test("a hand-edited k0s.yaml is reported as drift with a diff; the next apply replaces it and keeps a copy", async () => {
     await run("sed -i 's/enabled: false/enabled: true/' /etc/k0s/k0s.yaml");
     const { state, reasons } = await config();
     expect([state, reasons.map(({ path }) => path)]).toEqual(["drifted", ["/etc/k0s/k0s.yaml"]]);
@@ -142,7 +143,7 @@ sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`
     expect(await config()).toMatchObject({ state: "in-sync" });
   }, 2_000_000);
 
-  test("an add-on that was uninstalled may leave the document, and only then", async () => {
+  test("an add-on can leave the document only after it is uninstalled", async () => {
     const early = await operator.cctl(applyArgv("dropped.yaml", base), SLOW_MS);
     expect([early.exitCode, early.stderr.includes("kubectl delete chart")]).toEqual([1, true]);
     await run("k0s kubectl delete chart -n kube-system k0s-addon-chart-hello");
@@ -153,32 +154,33 @@ sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`
 });
 
 const cases = readDiffCases();
-test("the gate's cases through the API of a machine: each as offline, and nothing is changed by asking", async () => {
-  const before = await standing();
-  // Their charts were never there, which a cluster that answers would prove, so that they might leave.
+test("the change gate's cases give the same results through a node's API as offline, and change nothing", async () => {
+  const before = await snapshotState();
+  // k0s is stopped because a running cluster would show that these charts were never installed, and their removal would
+  // be allowed.
   await run("systemctl stop k0scontroller");
   const answers = await askGate(node.shell, cases);
   await run("systemctl start k0scontroller");
-  await untilK0sAnswers();
+  await waitForK0s();
   expect(answers.map((answer, at) => [cases[at]?.name, verdictOf(answer)])).toEqual(
-    cases.map((one) => [one.name, wantedOf(one)]),
+    cases.map((testCase) => [testCase.name, wantedOf(testCase)]),
   );
-  expect(await standing()).toEqual(before);
+  expect(await snapshotState()).toEqual(before);
 }, 2_000_000);
 
-describe("a change that is to be confirmed", () => {
-  test("is taken back when nobody does, in time, k0s restarted with the old files", async () => {
-    const before = await standing();
-    const made = await operator.must(applyArgv("addon.yaml", withAddon, "--confirm-within", "20s"), SLOW_MS);
-    expect(made).toMatch(/in 20s it is taken back, unless it is confirmed: cctl confirm node1 \w+/);
-    const { failureReason } = await untilApply("rolled-back");
+describe("a change that needs confirmation", () => {
+  test("is rolled back if not confirmed in time, and k0s restarts with the old files", async () => {
+    const before = await snapshotState();
+    const output = await operator.must(applyArgv("addon.yaml", withAddon, "--confirm-within", "20s"), SLOW_MS);
+    expect(output).toMatch(/in 20s it is taken back, unless it is confirmed: cctl confirm node1 \w+/);
+    const { failureReason } = await waitForApplyPhase("rolled-back");
     expect(failureReason).toContain("confirm");
-    expect(await standing()).toEqual(before);
+    expect(await snapshotState()).toEqual(before);
     expect(await unitRun(node.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
     expect(await config()).toMatchObject({ state: "in-sync" });
   }, 2_000_000);
 
-  test("its program is killed meanwhile: it waits on, is kept when confirmed in time, and taken back when not", async () => {
+  test("keeps waiting if the daemon is killed, and is then kept if confirmed or rolled back if not", async () => {
     await operator.must(applyArgv("timer.yaml", withTimer, "--confirm-within", "1h"), SLOW_MS);
     await run("systemctl kill -s KILL corium-apid");
     await until("the API again", () => operator.status("node1"));
@@ -188,52 +190,52 @@ describe("a change that is to be confirmed", () => {
     expect((await lastApply())?.phase).toBe("succeeded");
     expect(await run("cat /etc/corium/config.yaml")).toBe(withTimer.trimEnd());
 
-    const before = await standing();
+    const before = await snapshotState();
     await operator.must(applyArgv("base.yaml", base, "--confirm-within", "30s"), SLOW_MS);
     await run("systemctl kill -s KILL corium-apid");
-    await untilApply("rolled-back");
-    expect(await standing()).toEqual(before);
+    await waitForApplyPhase("rolled-back");
+    expect(await snapshotState()).toEqual(before);
     expect(await run("systemctl is-active corium-upgrade.timer")).toBe("active");
   }, 2_000_000);
 
-  test("power goes meanwhile: the next boot undoes it before k0s starts", async () => {
-    const before = await standing();
+  test("is rolled back before k0s starts on the boot after a power loss", async () => {
+    const before = await snapshotState();
     const k0s = await run("sha256sum </etc/k0s/k0s.yaml");
     await operator.must(applyArgv("addon.yaml", `${withTimer}${HELLO_ADDON}`, "--confirm-within", "1h"), SLOW_MS);
     expect(await run("sha256sum </etc/k0s/k0s.yaml")).not.toBe(k0s);
     await node.cut();
     await switchOn();
-    await untilK0sAnswers();
-    expect(await untilApply("rolled-back")).toMatchObject({ kind: "apply" });
-    expect(await standing()).toEqual(before);
+    await waitForK0s();
+    expect(await waitForApplyPhase("rolled-back")).toMatchObject({ kind: "apply" });
+    expect(await snapshotState()).toEqual(before);
     await until("it is uninstalled", async () => (await run("k0s kubectl get charts -n kube-system -o name")) === "");
   }, 2_000_000);
 
-  test("a new operator CA that locks the caller out undoes itself; confirmed by one of its own, it stays", async () => {
+  test("to a new operator CA is rolled back unless a certificate of that CA confirms it", async () => {
     const ca = readFileSync(join(other.directory, "store", "operator-ca.pem"), "utf8");
     const indented = ca.trimEnd().replaceAll("\n", "\n    ");
-    const handed = withTimer.replace(
+    const withNewCa = withTimer.replace(
       "api: { enabled: true }",
       `api:\n  enabled: true\n  operatorCA: |\n    ${indented}`,
     );
-    const alone = await operator.cctl(applyArgv("new-ca.yaml", handed), SLOW_MS);
+    const alone = await operator.cctl(applyArgv("new-ca.yaml", withNewCa), SLOW_MS);
     expect([alone.exitCode, alone.stderr.includes("could lock you out; nothing was changed")]).toEqual([1, true]);
-    await operator.must(applyArgv("new-ca.yaml", handed, "--confirm-within", "20s"), SLOW_MS);
-    await untilApply("rolled-back");
+    await operator.must(applyArgv("new-ca.yaml", withNewCa, "--confirm-within", "20s"), SLOW_MS);
+    await waitForApplyPhase("rolled-back");
 
-    await operator.must(applyArgv("new-ca.yaml", handed, "--confirm-within", "1h"), SLOW_MS);
+    await operator.must(applyArgv("new-ca.yaml", withNewCa, "--confirm-within", "1h"), SLOW_MS);
     const own = await operator.cctl(["confirm", "node1"], SLOW_MS);
     expect([own.exitCode, own.stderr.includes("a certificate of the new operator CA")]).toEqual([1, true]);
-    // As the first operator pinned it.
+    // Reuses the fingerprint that the first operator pinned.
     const known = readFileSync(join(operator.directory, "store", "config.yaml"), "utf8");
     const pinned = /SHA256:[A-Za-z0-9+/]{43}/.exec(known)?.[0] ?? "";
     await other.must(["trust", `127.0.0.1:${node.port}`, "--fingerprint", pinned, "--name", "node1"], SLOW_MS);
     expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("kept: nothing restarted");
     expect((await operator.cctl(["health", "node1"], SLOW_MS)).exitCode).toBe(4);
-    expect(await untilHealthy()).toContain("ok");
+    expect(await waitUntilHealthy()).toContain("ok");
   }, 2_000_000);
 
-  test("the API off undoes itself; confirmed, it stays off, and k0s goes on", async () => {
+  test("that turns the API off is rolled back unless confirmed; if confirmed, k0s keeps running", async () => {
     const off = withTimer.replace("enabled: true", "enabled: false");
     writeFileSync(join(other.directory, "off.yaml"), off);
     const argv = ["apply", "node1", "--file", "off.yaml", "--yes", "--confirm-within"];
@@ -244,7 +246,7 @@ describe("a change that is to be confirmed", () => {
       const { operations } = JSON.parse(listed.stdout) as { readonly operations: readonly Operation[] };
       return operations.find(({ kind }) => kind === "apply")?.phase === "rolled-back";
     });
-    expect(await untilHealthy()).toContain("ok");
+    expect(await waitUntilHealthy()).toContain("ok");
     await other.must([...argv, "1h"], SLOW_MS);
     expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("is off now: only its console is left");
     await run("until [ $(systemctl show -P ActiveState corium-apid) != active ]; do sleep 1; done");

@@ -1,8 +1,8 @@
 // budget: 3600 s
 /**
- * Encrypted volumes on a real kernel, with a TPM of software: made at the first boot on an array and on a disk, open by
- * themselves at the next; with another TPM the node boots on and says what is locked, and a recovery key opens it. One
- * machine; each test goes on with what the one before left.
+ * Tests encrypted volumes on a real kernel with a software TPM. They are created on an array and on a disk at the first
+ * boot, and unlock automatically at the next. With a different TPM the node still boots and reports the locked volume,
+ * which a recovery key opens. One VM is used; each test continues from the previous one.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -21,8 +21,8 @@ import { freePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 const PASSPHRASE = "a horse of no battery";
 const MARK = "nobody reads this on the disk ".repeat(64);
 
-/** The vault lies on an array and is k0s's own; the attic is a disk for whoever wants it. */
-const nodeOn = (attic: string): string => `role: single
+/** The volume `vault` is on an array and holds the data of k0s. `attic` is a general-purpose disk. */
+const renderDocument = (attic: string): string => `role: single
 cluster: { name: demo }
 node: { name: node1 }
 api: { enabled: true }
@@ -41,16 +41,19 @@ luks:
 const image = await testImage();
 const operator = await openOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-luks-"));
-const at = (name: string): string => join(directory, name);
-/** The same at each start: cctl knows the node by its address. */
+const pathTo = (name: string): string => join(directory, name);
+/** The port stays the same across starts, because cctl identifies the node by its address. */
 const port = await freePort();
 
-const data = ["data-a", "data-b", "attic", "foreign"].map((serial) => ({ serial, path: createRaw(at(serial), 512) }));
-const attic = at("attic");
-const foreign = at("foreign");
-writeFileSync(at("key"), "somebody else's");
+const data = ["data-a", "data-b", "attic", "foreign"].map((serial) => ({
+  serial,
+  path: createRaw(pathTo(serial), 512),
+}));
+const attic = pathTo("attic");
+const foreign = pathTo("foreign");
+writeFileSync(pathTo("key"), "somebody else's");
 const format = ["--type", "luks2", "--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000", "--label", "photos"];
-await runTool(["cryptsetup", "-q", "luksFormat", ...format, foreign, at("key")]);
+await runTool(["cryptsetup", "-q", "luksFormat", ...format, foreign, pathTo("key")]);
 const foreignHash = sha256(foreign);
 
 const disks: DiskOptions[] = [await installedSystem(image, directory), ...data];
@@ -67,7 +70,7 @@ function machine(): Vm {
   return started;
 }
 
-/** With the TPM of this name: what another one holds, this one does not. */
+/** Boots with the named TPM. Each name is a separate TPM with its own secrets. */
 async function boot(tpm: string): Promise<Vm> {
   started = await startVm({
     name: "luks",
@@ -75,7 +78,7 @@ async function boot(tpm: string): Promise<Vm> {
     disks,
     forwards: [7443],
     hostPorts: { 7443: port },
-    tpm: at(tpm),
+    tpm: pathTo(tpm),
   });
   await started.shell.waitReady(600_000);
   return started;
@@ -89,13 +92,13 @@ async function powerOff(): Promise<void> {
   started = undefined;
 }
 
-/** Until the node says so of itself; what it said last is in the error. */
-async function until(what: string, isSo: (node: NodeAnswer) => boolean, limitMs = 600_000): Promise<NodeAnswer> {
+/** Waits until the node's status satisfies the predicate. The timeout error includes the last status. */
+async function until(what: string, predicate: (node: NodeAnswer) => boolean, limitMs = 600_000): Promise<NodeAnswer> {
   const deadline = performance.now() + limitMs;
   let last: NodeAnswer | undefined;
   for (;;) {
     last = (await operator.status("node1")) ?? last;
-    if (last !== undefined && isSo(last)) return last;
+    if (last !== undefined && predicate(last)) return last;
     if (performance.now() > deadline) throw new Error(`not ${what}: ${JSON.stringify(last)}`);
     await Bun.sleep(1000);
   }
@@ -106,16 +109,16 @@ const stateOf = (node: NodeAnswer, name: string): string | undefined =>
 const isActive = (node: NodeAnswer): boolean => node.kubernetes?.active === true;
 
 describe("encrypted volumes", () => {
-  test("a disk with somebody else's volume, and a TPM that measures nothing: refused whole, not a byte written", async () => {
+  test("refuses a disk with a foreign volume and a TPM that measures nothing, without writing a byte", async () => {
     const vm = await boot("tpm-a");
     await synchronizeClock(vm.shell);
-    await operator.enroll(vm, "node1", 600_000, nodeOn("foreign"));
+    await operator.enroll(vm, "node1", 600_000, renderDocument("foreign"));
     let reason: string | undefined;
     for (let tries = 0; reason === undefined && tries < 600; tries += 1) {
       await Bun.sleep(1000);
-      const ran = await operator.cctl(["operations", "node1", "--output", "json"]);
-      const answer = ran.exitCode === 0 ? (JSON.parse(ran.stdout) as OperationsAnswer) : undefined;
-      reason = answer?.operations.find(({ phase }) => phase === "failed")?.failureReason;
+      const result = await operator.cctl(["operations", "node1", "--output", "json"]);
+      const response = result.exitCode === 0 ? (JSON.parse(result.stdout) as OperationsAnswer) : undefined;
+      reason = response?.operations.find(({ phase }) => phase === "failed")?.failureReason;
     }
     expect(reason).toContain("luks[0].unlock");
     expect(reason).toContain("corium.luks-pcr7=acknowledged");
@@ -124,14 +127,14 @@ describe("encrypted volumes", () => {
     expect(sha256(foreign)).toBe(foreignHash);
   }, 1_500_000);
 
-  test("made at the first boot: the TPM alone opens the vault, the attic's key is a file of mode 0600", async () => {
+  test("creates the volumes at first boot: vault opens only by TPM, and the key of attic is a 0600 file", async () => {
     const { shell } = machine();
-    // As if it were on the command line; only planning reads it.
+    // Fakes the kernel argument, which is enough because only the planner reads it.
     await shell.must(
       `{ tr -d '\\n' </proc/cmdline; echo ' corium.luks-pcr7=acknowledged'; } >/run/cmdline
        mount --bind /run/cmdline /proc/cmdline`,
     );
-    writeFileSync(join(operator.directory, "node.yaml"), nodeOn("attic"));
+    writeFileSync(join(operator.directory, "node.yaml"), renderDocument("attic"));
     await operator.must(["apply", "node1", "--file", "node.yaml", "--yes"], 600_000);
     await operator.waitInService("node1", 900_000);
     const node = await until("healthy", ({ health }) => health.verdict === "healthy");
@@ -148,7 +151,7 @@ describe("encrypted volumes", () => {
     await shell.must(`printf '%s' '${MARK}' >/srv/attic/mark; sync`);
   }, 1_500_000);
 
-  test("a recovery key is given out once, and stands nowhere on the node", async () => {
+  test("issues a recovery key only once, and stores it nowhere on the node", async () => {
     const minted = await operator.must(["luks", "recovery", "node1", "vault", "--output", "json"], 300_000);
     recoveryKey = (JSON.parse(minted) as RecoveryAnswer).recoveryKey;
     expect(recoveryKey).toMatch(/^[a-z]{8}(-[a-z]{8}){7}$/);
@@ -156,18 +159,18 @@ describe("encrypted volumes", () => {
     expect(again.exitCode).toBe(1);
     expect(again.stderr).toContain("has a recovery key already");
     const { shell } = machine();
-    const looked = await shell.run(
+    const search = await shell.run(
       `grep -rl -D skip --exclude='.t*' -F '${recoveryKey.slice(0, 30)}' /var/lib/corium /var/log/journal /etc /run`,
       300_000,
     );
-    expect([looked.exitCode, looked.stdout]).toEqual([1, ""]);
+    expect([search.exitCode, search.stdout]).toEqual([1, ""]);
     expect(await operator.must(["audit", "node1"])).toContain("/v1/luks/vault/recovery");
     const node = await until("shown", ({ storage }) => storage.volumes?.[0]?.hasRecoveryKey === true);
     expect(stateOf(node, "vault")).toBe("open");
   }, 900_000);
 
-  test("at power-off pods end first, then volumes are closed; at the next boot both open by themselves", async () => {
-    // A process in a pod that holds a file of the attic open, and does not end for being asked.
+  test("stops pods before closing the volumes at power-off, and unlocks both at the next boot", async () => {
+    // Starts a process in a pod's cgroup that holds a file on `attic` open and ignores SIGTERM.
     await machine().shell.must(
       `mkdir -p /sys/fs/cgroup/kubepods/pod1
        sh -c 'trap "" TERM; exec 3>/srv/attic/busy; echo $$ >/sys/fs/cgroup/kubepods/pod1/cgroup.procs; while :; do sleep 5; done' >/dev/null 2>&1 &
@@ -186,7 +189,7 @@ describe("encrypted volumes", () => {
     expect(await operator.must(["logs", "node1", "corium-pods", "--previous"], 120_000)).toContain("pods did not end");
   }, 1_800_000);
 
-  test("the TPM says no: the node boots on and names the volume; its recovery key opens it and binds it anew", async () => {
+  test("boots with a different TPM and names the locked volume; the recovery key opens and rebinds it", async () => {
     await powerOff();
     const { shell } = await boot("tpm-b");
     const locked = await until("said to be locked", (node) => stateOf(node, "vault") === "locked");
@@ -196,7 +199,7 @@ describe("encrypted volumes", () => {
       ok: false,
       message: "locked; `cctl luks unlock NODE vault` opens it",
     });
-    // The boot ends. A unit that failed makes it degraded, one whose device came too late does not.
+    // The boot must finish. A failed unit makes the system degraded, but a unit whose device timed out does not.
     const settled = "systemctl is-system-running --wait";
     expect((await shell.run(settled, 900_000)).stdout).toMatch(/^(degraded|running)\n$/);
     expect((await unitRun(shell, K0S_UNIT)).activeState).not.toBe("active");
@@ -212,7 +215,7 @@ describe("encrypted volumes", () => {
     expect((await shell.run("ls /run/corium | grep luks")).stdout).toBe("");
   }, 1_800_000);
 
-  test("and from then on that TPM opens it", async () => {
+  test("unlocks with the new TPM from then on", async () => {
     await powerOff();
     await boot("tpm-b");
     const node = await until("in service with its volumes", isActive);

@@ -1,5 +1,8 @@
 // budget: 4500 s
-/** A mirrored system: each of its disks alone, by a BIOS and by UEFI; and a third disk in the place of one that is gone. */
+/**
+ * Tests that each disk of a mirrored system boots alone with BIOS and with UEFI, and that a third disk can replace a
+ * missing one.
+ */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,11 +19,11 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const BOOT_MS = 500_000;
 
-describe("the very first start of a mirrored system", () => {
+describe("the first boot of a mirrored system", () => {
   for (const firmware of ["bios", "ovmf"] as const) {
     for (const [at, gone] of ["second", "first"].entries()) {
       test(
-        `by ${firmware} with its ${gone} disk gone reaches a claimable console that says so`,
+        `with ${firmware} and without its ${gone} disk reaches a claimable console that reports the degraded array`,
         async () => {
           const name = `mirror-${firmware}-without-${gone}`;
           const disk = (await installedPair(image, join(directory, name)))[at === 0 ? 0 : 1];
@@ -37,7 +40,7 @@ describe("the very first start of a mirrored system", () => {
 
 describe("a disk of the mirrored system is replaced", () => {
   test(
-    "by a blank one, which then starts the machine alone",
+    "by a blank one, which can then boot the machine alone",
     async () => {
       const operator = await openOperator();
       const [first] = await installedPair(image, join(directory, "replace"));
@@ -49,7 +52,7 @@ describe("a disk of the mirrored system is replaced", () => {
         const both = { name: "mirror-replace", memoryMiB: 1536, disks: [first, third], forwards: [7443] };
         await withVm(both, async (vm) => {
           await operator.enroll(vm, "node1", BOOT_MS);
-          // The line to claim with waits for an address, and may come after this one.
+          // The enroll command is printed only once there is an address, so it can appear after this line.
           await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS, { fromStart: true });
           const refused = await operator.cctl(replace("first"), 120_000);
           expect([refused.exitCode, refused.stdout]).toEqual([1, ""]);

@@ -1,7 +1,7 @@
 // budget: 1200 s
 /**
- * Peers and sysctls change in service, with the kernel's WireGuard, networkd and the daemon's sandbox. One machine, two boots;
- * its peers are network namespaces inside it. Each test goes on with what the one before left.
+ * Tests changing peers and sysctls in service, with the kernel's WireGuard, networkd and the daemon's sandbox. One VM
+ * boots twice, and its peers are network namespaces inside it. Each test continues from the previous one.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
@@ -16,7 +16,7 @@ const newKey = (): string => privateKeyFrom(seededBytes(32));
 const publicOf = (key: string): string => publicKeyOf(key) ?? "";
 const [ownKey, steadyKey, guestKey, presharedKey] = [newKey(), newKey(), newKey(), newKey()];
 const STEADY = { publicKey: publicOf(steadyKey), endpoint: "127.0.0.1:51822", allowedIPs: ["10.9.0.2/32"] };
-/** Outside the overlay's own network: only a route leads there. */
+/** This peer's subnet is outside the overlay's own network, so it is reachable only through a route. */
 const GUEST = { publicKey: publicOf(guestKey), endpoint: "127.0.0.1:51823", allowedIPs: ["10.8.0.0/24"], presharedKey };
 const MOVED = { ...GUEST, endpoint: "127.0.0.1:51824" };
 
@@ -30,13 +30,16 @@ wireguard:
 const node = await openOneNode(await testImage(), { name: "parts" });
 afterAll(() => node.close());
 const run = (script: string): Promise<string> => node.shell.must(script, SLOW_MS);
-const cctl = (verb: string, ...more: readonly string[]): Promise<string> =>
-  node.operator.must([verb, "node1", ...more], SLOW_MS);
+const cctl = (verb: string, ...args: readonly string[]): Promise<string> =>
+  node.operator.must([verb, "node1", ...args], SLOW_MS);
 const apply = (peers: readonly object[], sysctls: object, within = "1h"): Promise<string> =>
   cctl("apply", "--file", node.file("next.yaml", documentWith(peers, sysctls)), "--yes", "--confirm-within", within);
 
-/** An interface that is moved leaves its socket behind, so that the node reaches it on 127.0.0.1. */
-const raise = (name: string, key: string, port: number, address: string): Promise<string> =>
+/**
+ * A WireGuard interface that is moved to another namespace leaves its socket behind, so the node reaches it on
+ * 127.0.0.1.
+ */
+const startPeer = (name: string, key: string, port: number, address: string): Promise<string> =>
   run(`set -e
 umask 077
 echo ${key} >/run/${name}.key
@@ -48,11 +51,12 @@ ip link set ${name} netns ${name}
 ip -n ${name} address add ${address}/15 dev ${name}
 ip -n ${name} link set ${name} up`);
 
-const LOOK =
+const DIAGNOSTICS =
   "wg; ip route; ls -lR /etc/systemd/network; journalctl -b -n 40 --no-pager -u corium-apid -u systemd-networkd";
-const reach = (address: string): Promise<string> => run(`ping -c1 -w60 ${address} || { ${LOOK}; false; }`);
+const expectReachable = (address: string): Promise<string> =>
+  run(`ping -c1 -w60 ${address} || { ${DIAGNOSTICS}; false; }`);
 
-/** `sysctls`: vm.swappiness and vm.vfs_cache_pressure, which a kernel starts with as 60 and 100. */
+/** `sysctls` holds the expected vm.swappiness and vm.vfs_cache_pressure. The kernel's defaults are 60 and 100. */
 async function expectNode(peers: readonly (typeof STEADY)[], sysctls: string): Promise<void> {
   const found = {
     endpoints: await run("wg show wg0 endpoints | cut -f2 | sort"),
@@ -60,7 +64,7 @@ async function expectNode(peers: readonly (typeof STEADY)[], sysctls: string): P
     owners: await run("cd /var/lib/corium/etc/systemd/network && stat -c '%a %G' *.netdev corium-keys/* | sort -u"),
     sysctls: await run("echo $(cat /proc/sys/vm/swappiness /proc/sys/vm/vfs_cache_pressure)"),
   };
-  expect(found, await run(LOOK)).toEqual({
+  expect(found, await run(DIAGNOSTICS)).toEqual({
     endpoints: peers.map(({ endpoint }) => endpoint).join("\n"),
     hasGuestRoute: peers.length > 1,
     owners: "640 systemd-network",
@@ -68,19 +72,19 @@ async function expectNode(peers: readonly (typeof STEADY)[], sysctls: string): P
   });
 }
 
-async function expectTakenBack(): Promise<void> {
-  const over = await node.until("the apply is over", async () => {
+async function expectRolledBack(): Promise<void> {
+  const finished = await node.until("the apply is over", async () => {
     const last = (await node.operations()).find(({ kind }) => kind === "apply");
     return last?.failureReason !== undefined && last;
   });
-  expect(over).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("not confirmed") });
+  expect(finished).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("not confirmed") });
 }
 
-test("the first boot sets both", async () => {
+test("the first boot sets the peers and the sysctls", async () => {
   await node.switchOn(documentWith([STEADY], { "vm.swappiness": 10 }));
-  await raise("steady", steadyKey, 51822, "10.9.0.2");
-  await raise("guest", guestKey, 51823, "10.8.0.1");
-  await reach("10.9.0.2");
+  await startPeer("steady", steadyKey, 51822, "10.9.0.2");
+  await startPeer("guest", guestKey, 51823, "10.8.0.1");
+  await expectReachable("10.9.0.2");
   await run("systemd-run -u steady-ping -p KillSignal=SIGINT -p StandardOutput=file:/run/ping ping -n -i0.1 10.9.0.2");
   await expectNode([STEADY], "10 100");
 });
@@ -88,41 +92,41 @@ test("the first boot sets both", async () => {
 test("a peer is added and given a new endpoint; a sysctl changes", async () => {
   await apply([STEADY, GUEST], { "vm.swappiness": 20 });
   await cctl("confirm");
-  await reach("10.8.0.1");
+  await expectReachable("10.8.0.1");
   await run("ip netns exec guest wg set guest listen-port 51824");
   await apply([STEADY, MOVED], { "vm.swappiness": 20 });
   await cctl("confirm");
   await expectNode([STEADY, MOVED], "20 100");
-  await reach("10.8.0.1");
+  await expectReachable("10.8.0.1");
 });
 
-test("what nobody confirms is taken back, and the other peer has lost no packet", async () => {
+test("an unconfirmed change is rolled back, and the other peer loses no packet", async () => {
   await apply([STEADY], { "vm.vfs_cache_pressure": 50 }, "10s");
-  await expectTakenBack();
+  await expectRolledBack();
   await expectNode([STEADY, MOVED], "20 100");
-  await reach("10.8.0.1");
-  await reach("10.9.0.2");
-  const answers = await run(
+  await expectReachable("10.8.0.1");
+  await expectReachable("10.9.0.2");
+  const sequenceLines = await run(
     "systemctl stop steady-ping; grep -o 'icmp_seq=[0-9]* ttl' /run/ping | tr -dc '0-9\\n' | sort -n",
   );
-  const answered = answers.split("\n").map(Number);
-  expect(answered).toEqual(answered.map((_, at) => at + 1));
+  const sequenceNumbers = sequenceLines.split("\n").map(Number);
+  expect(sequenceNumbers).toEqual(sequenceNumbers.map((_, at) => at + 1));
 });
 
-test("after a power cut what was confirmed is there, and what was not is gone", async () => {
-  // The sysctls stay as they are: no undo sets them, only the kept file.
+test("after a power loss, confirmed changes remain and the unconfirmed one is gone", async () => {
+  // The sysctls are left unchanged, so that the persistent file restores them and not the rollback.
   await apply([STEADY], { "vm.swappiness": 20 });
   await expectNode([STEADY], "20 100");
   await node.cut();
   await node.switchOn();
-  await expectTakenBack();
+  await expectRolledBack();
   await run("/usr/lib/corium/wait-overlay wg0");
-  await raise("guest", guestKey, 51824, "10.8.0.1");
-  await reach("10.8.0.1");
+  await startPeer("guest", guestKey, 51824, "10.8.0.1");
+  await expectReachable("10.8.0.1");
   await expectNode([STEADY, MOVED], "20 100");
 });
 
-test("removed after that boot, the peer leaves no route and the sysctl is as at first", async () => {
+test("removing them after that boot leaves no route and restores the sysctl's default", async () => {
   await apply([STEADY], {});
   await cctl("confirm");
   await expectNode([STEADY], "60 100");

@@ -1,5 +1,5 @@
 // budget: 2400 s
-/** Ten cuts of one installation, each booted from the medium again. */
+/** Interrupts one installation at ten power-loss points, and boots the installer again for each. */
 import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,17 +22,17 @@ afterAll(() => {
 });
 const { log: path, sizeBytes } = await installationLog(image);
 const log = readWriteLog(path);
-const whole = new ReplayedImage(log);
-whole.finish();
-const finished = finishedDisk(whole.view(0, sizeBytes));
+const finalImage = new ReplayedImage(log);
+finalImage.finish();
+const finished = finishedDisk(finalImage.view(0, sizeBytes));
 
-// One in three of the cuts beside the table, where they are worst; the others anywhere.
-const beside = chooseCuts(log, { count: 0, seed: SEED, isCritical: isTableWrite(sizeBytes) });
+// About a third of the points are next to partition table writes, where they do the most harm. The others are random.
+const nearTableWrites = chooseCuts(log, { count: 0, seed: SEED, isCritical: isTableWrite(sizeBytes) });
 const anywhere = chooseCuts(log, { count: CUTS, seed: SEED + 1 });
-const cuts = [...beside.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, CUTS);
+const cuts = [...nearTableWrites.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, CUTS);
 
 test.each(cuts.map((cut) => [cut.at, cut] as const))(
-  `cut after entry %i of ${log.entries.length}: installed without a second consent, as what it was begun as`,
+  `power loss after entry %i of ${log.entries.length}: the same installation resumes without new consent`,
   (_, cut) => bootInstallCut({ image, log, cut, sizeBytes, finished, directory }),
   1_000_000,
 );

@@ -1,7 +1,7 @@
 // budget: 5400 s
 /**
- * Arrays of every level over boots: started cold with disks missing and all names changed, and taken over by a second
- * installation with its data. What happens while the node serves is in array-life.vm.test.ts.
+ * Tests arrays of every level across boots: a cold start with missing disks and changed device names, and adoption with
+ * their data by a second installation. array-life.vm.test.ts tests changes while the node is in service.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { ARRAYS, arrayMachine, isWhole } from "./harness/arrays.ts";
@@ -18,9 +18,9 @@ const { document, data } = machine;
 const LIMIT_MS = 2_400_000;
 const NAMES = "lsblk -dno NAME,SERIAL | sort -k 2";
 
-describe("arrays over boots", () => {
+describe("arrays across boots", () => {
   test(
-    "started cold with disks missing and all names changed, each is there, degraded and said",
+    "each starts and is reported as degraded, with disks missing and all device names changed",
     async () => {
       const first = await machine.start("raid-first", data);
       await machine.enter(document);
@@ -28,16 +28,16 @@ describe("arrays over boots", () => {
       const names = await first.shell.must(NAMES);
       await machine.switchOff();
 
-      const gone = ["mirror-b", "mirror-spare", "parity-c", "double-b", "tens-c"];
-      const left = data.filter(({ serial }) => !gone.includes(serial)).toReversed();
-      const vm = await machine.start("raid-cold", left);
+      const missing = ["mirror-b", "mirror-spare", "parity-c", "double-b", "tens-c"];
+      const remaining = data.filter(({ serial }) => !missing.includes(serial)).toReversed();
+      const vm = await machine.start("raid-cold", remaining);
       expect(await vm.shell.must(NAMES)).not.toBe(names);
       await vm.console.expect(/array: double raid6 degraded 3\/4/, 600_000);
-      const short = { mirror: [1, 2], parity: [2, 3], double: [3, 4], tens: [3, 4] } as const;
-      for (const [name, [active, expected]] of Object.entries(short)) {
+      const memberCounts = { mirror: [1, 2], parity: [2, 3], double: [3, 4], tens: [3, 4] } as const;
+      for (const [name, [active, expected]] of Object.entries(memberCounts)) {
         expect(await machine.waitArray(name, ({ state }) => state === "degraded")).toMatchObject({ active, expected });
-        const says = `array ${name} is degraded: ${active} of ${expected} members, without serial`;
-        await machine.waitEvent("array-degraded", new RegExp(says));
+        const message = `array ${name} is degraded: ${active} of ${expected} members, without serial`;
+        await machine.waitEvent("array-degraded", new RegExp(message));
       }
       await machine.waitArray("stripe", isWhole);
       await machine.expectContent();
@@ -49,11 +49,11 @@ describe("arrays over boots", () => {
   );
 
   test(
-    "a second installation takes all of it over, data and all, although the document says wipe: true",
+    "a second installation adopts them with their data, although the document says wipe: true",
     async () => {
       await machine.switchOff();
       await machine.start("raid-again", data, "second");
-      // Those that were left out before come back by themselves.
+      // The disks that were missing before are re-added automatically.
       await machine.enter(document);
       await machine.expectContent();
       const isComplete = ({ members = [] }: { readonly members?: readonly { readonly state: string }[] }): boolean =>

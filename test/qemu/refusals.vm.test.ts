@@ -1,8 +1,8 @@
 // budget: 3600 s
 /**
- * Disks of somebody else: refused by name before anything is written, gone through with consent, and never touched
- * when nobody named them. One machine from the live system to its second boot; QEMU's write counters and the bytes
- * of whole disks are the proof, and each refusal is told apart by its own words.
+ * Tests disks with foreign data: they are refused by name before anything is written, wiped only with consent, and
+ * never touched unless the document names them. One VM goes from the live system to its second boot. QEMU's write
+ * counters and the disks' bytes are the proof, and each refusal is identified by its own message.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -48,14 +48,17 @@ interface FixtureDisk extends DiskOptions {
   readonly path: string;
 }
 
-/** `file` where two disks show one serial. */
-const disk = (serial: string, more: Partial<DiskOptions> & { readonly file?: string; readonly MiB?: number } = {}) => {
-  const { file = serial, MiB = dataMiB, ...options } = more;
+/** Creates a disk. `file` names the image when two disks share a serial. */
+const disk = (
+  serial: string,
+  overrides: Partial<DiskOptions> & { readonly file?: string; readonly MiB?: number } = {},
+) => {
+  const { file = serial, MiB = dataMiB, ...options } = overrides;
   return { serial, path: createRaw(join(directory, `${file}.raw`), MiB), ...options } satisfies FixtureDisk;
 };
 
 const system = disk("system", { MiB: 6144, bootIndex: 1 });
-// SCSI and NVMe disks have a model to be named by.
+// Only SCSI and NVMe disks report a model, which the messages include.
 const oldExt4 = disk("old-ext4", { bus: "scsi" });
 const foreignA = disk("foreign-a", { bus: "nvme" });
 const foreignB = disk("foreign-b");
@@ -68,36 +71,39 @@ const twins = [disk("twin", { file: "twin-1" }), disk("twin", { file: "twin-2" }
 const installed = disk("installed");
 const small = disk("small", { MiB: 64 });
 
-/** What else makes a disk somebody's: 64 MiB each, on the one SCSI bus, and how wipefs and blkid call it. */
+/**
+ * Disks with other signatures that mark them as foreign. Each has 64 MiB, is on the same SCSI bus, and records the type
+ * that wipefs and blkid report.
+ */
 const kindMiB = 64;
 const kindBytes = kindMiB * MIB;
-const kindOf = (serial: string, type: string, imprints: readonly Imprint[]) => {
-  const made = disk(serial, { bus: "scsi", MiB: kindMiB });
-  for (const { offset, bytes } of imprints) writeAt(made.path, offset < 0 ? kindBytes + offset : offset, bytes);
-  return { ...made, type };
+const createSignatureDisk = (serial: string, type: string, imprints: readonly Imprint[]) => {
+  const created = disk(serial, { bus: "scsi", MiB: kindMiB });
+  for (const { offset, bytes } of imprints) writeAt(created.path, offset < 0 ? kindBytes + offset : offset, bytes);
+  return { ...created, type };
 };
 const kinds = [
-  kindOf("k-lvm", "LVM2_member", lvmMember()),
-  kindOf("k-luks1", "crypto_LUKS", luks(1)),
-  kindOf("k-luks2", "crypto_LUKS", luks(2)),
-  kindOf("k-zfs", "zfs_member", zfsLabels(kindBytes, ["L2", "L3"])),
-  kindOf("k-bcache", "bcache", bcache(3)),
-  kindOf("k-ceph", "ceph_bluestore", bluestore()),
-  kindOf("k-btrfs", "btrfs", btrfs(kindBytes)),
-  kindOf("k-ntfs", "ntfs", ntfs(kindBytes)),
-  kindOf("k-md090", "linux_raid_member", md090(kindBytes)),
-  kindOf("k-ddf", "ddf_raid_member", ddf(kindBytes)),
-  kindOf("k-isw", "isw_raid_member", ataRaid.isw()),
-  kindOf("k-drbd", "drbd", drbd()),
-  kindOf("k-hibernated", "swsuspend", []),
+  createSignatureDisk("k-lvm", "LVM2_member", lvmMember()),
+  createSignatureDisk("k-luks1", "crypto_LUKS", luks(1)),
+  createSignatureDisk("k-luks2", "crypto_LUKS", luks(2)),
+  createSignatureDisk("k-zfs", "zfs_member", zfsLabels(kindBytes, ["L2", "L3"])),
+  createSignatureDisk("k-bcache", "bcache", bcache(3)),
+  createSignatureDisk("k-ceph", "ceph_bluestore", bluestore()),
+  createSignatureDisk("k-btrfs", "btrfs", btrfs(kindBytes)),
+  createSignatureDisk("k-ntfs", "ntfs", ntfs(kindBytes)),
+  createSignatureDisk("k-md090", "linux_raid_member", md090(kindBytes)),
+  createSignatureDisk("k-ddf", "ddf_raid_member", ddf(kindBytes)),
+  createSignatureDisk("k-isw", "isw_raid_member", ataRaid.isw()),
+  createSignatureDisk("k-drbd", "drbd", drbd()),
+  createSignatureDisk("k-hibernated", "swsuspend", []),
 ];
 const hibernated = kinds.at(-1)?.path ?? "";
 await runTool(["mkswap", "-q", hibernated]);
 writeAt(hibernated, 4096 - 10, new TextEncoder().encode("S1SUSPEND\0"));
 
-/** Named by a document that is refused. */
+/** The disks that a refused document names. */
 const refused = [oldExt4, foreignA, partitioned, blank, ...twins];
-/** Never named by any document of this file. */
+/** The disks that no document in this file names. */
 const untouched = [foreignB, bystander, strangerA, strangerB];
 const node = [system, ...refused, ...untouched, ...kinds];
 
@@ -117,7 +123,7 @@ await runTool(["sfdisk", "--quiet", installed.path], ["label: gpt", ...names, ""
 
 for (const { path } of [...node, installed, small]) await runTool(["cp", "--sparse=always", path, `${path}.before`]);
 
-/** Every byte is as in the copy; qemu-img skips the holes that both have. */
+/** Expects every byte to match the earlier copy. qemu-img skips the holes that both images have. */
 async function expectUnchanged(disks: readonly FixtureDisk[]): Promise<void> {
   for (const { path } of disks) {
     const compared = await runTool(["qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", path, `${path}.before`]);
@@ -125,13 +131,20 @@ async function expectUnchanged(disks: readonly FixtureDisk[]): Promise<void> {
   }
 }
 
-/** For each disk that got any: write requests since the machine started. By position, because two share a serial. */
-async function written(vm: Vm, all: readonly DiskOptions[], asked: readonly DiskOptions[]): Promise<string[]> {
+/**
+ * Lists the selected disks that were written to since the VM started, with their write counts. Disks are identified by
+ * position, because two share a serial.
+ */
+async function listWrittenDisks(
+  vm: Vm,
+  all: readonly DiskOptions[],
+  selected: readonly DiskOptions[],
+): Promise<string[]> {
   const rows = (await vm.qmp.execute("query-blockstats")) as readonly {
     readonly qdev?: string;
     readonly stats: { readonly wr_operations: number };
   }[];
-  return asked.flatMap((each) => {
+  return selected.flatMap((each) => {
     const id = diskDeviceId(all.indexOf(each));
     const row = rows.find(({ qdev }) => qdev?.split("/").includes(id) === true);
     if (row === undefined) throw new Error(`qemu has no counters of ${id} (${each.serial})`);
@@ -164,24 +177,24 @@ const everyKind = `disks:\n${kinds
   .join("")}`;
 const goodInstall = installOn("{ disk: { serial: system }, wipe: true }");
 
-/** The operation that failed for this reason; another failure is not it. */
-async function failure(kind: Operation["kind"], reason: RegExp, timeoutMs = 400_000): Promise<string> {
+/** Waits for an operation that failed for this reason, ignoring other failures, and returns its message. */
+async function waitForFailure(kind: Operation["kind"], reason: RegExp, timeoutMs = 400_000): Promise<string> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
-    const ran = await operator.cctl(["operations", "node1", "--output", "json"], 30_000);
-    const all = ran.exitCode === 0 ? (JSON.parse(ran.stdout) as OperationsAnswer).operations : [];
+    const result = await operator.cctl(["operations", "node1", "--output", "json"], 30_000);
+    const all = result.exitCode === 0 ? (JSON.parse(result.stdout) as OperationsAnswer).operations : [];
     const found = all.find(({ kind: is, failureReason }) => is === kind && reason.test(failureReason ?? ""));
     if (found !== undefined) {
       expect(found.phase).toBe("failed");
       return found.failureReason ?? "";
     }
     if (performance.now() > deadline)
-      throw new Error(`no ${kind} failed for ${String(reason)}: ${ran.stdout}${ran.stderr}`);
+      throw new Error(`no ${kind} failed for ${String(reason)}: ${result.stdout}${result.stderr}`);
     await Bun.sleep(1000);
   }
 }
 
-/** A report that is late, as on a machine that still boots, is left out of an answer. */
+/** Retries, because the status omits a report that is late, as happens while the machine is still booting. */
 async function arrays(): Promise<NodeAnswer["storage"]["arrays"]> {
   const deadline = performance.now() + 180_000;
   for (;;) {
@@ -191,8 +204,11 @@ async function arrays(): Promise<NodeAnswer["storage"]["arrays"]> {
   }
 }
 
-/** On the serial console; Enter shows all of it again, for an emulated line now and then doubles a character. */
-async function shown(vm: Vm, pattern: RegExp): Promise<void> {
+/**
+ * Expects the pattern on the serial console. An emulated serial line occasionally doubles a character, so Enter is sent
+ * to redraw the screen.
+ */
+async function expectOnConsole(vm: Vm, pattern: RegExp): Promise<void> {
   await vm.console.expect(/error: /, 900_000, { fromStart: true });
   for (let tries = 0; tries < 5; tries += 1) {
     try {
@@ -215,17 +231,18 @@ function expectBothTwins(reason: string): void {
 async function apply(document: string): Promise<void> {
   const path = join(directory, "document.yaml");
   writeFileSync(path, document);
-  // Claiming starts it once more; and an operation has failed a moment before its process is gone.
+  // Retries, because a claim restarts provisioning, and an operation is marked as failed shortly before its process
+  // exits.
   for (let tries = 0; ; tries += 1) {
-    const ran = await operator.cctl(["apply", "node1", "--file", path, "--yes"], 60_000);
-    if (ran.exitCode === 0) return;
-    if (tries === 60 || !/is being provisioned/.test(ran.stderr))
-      throw new Error(`cctl apply: exit ${ran.exitCode}\n${ran.stdout}${ran.stderr}`);
+    const result = await operator.cctl(["apply", "node1", "--file", path, "--yes"], 60_000);
+    if (result.exitCode === 0) return;
+    if (tries === 60 || !/is being provisioned/.test(result.stderr))
+      throw new Error(`cctl apply: exit ${result.exitCode}\n${result.stdout}${result.stderr}`);
     await Bun.sleep(1000);
   }
 }
 
-/** The pinned address stays good: each machine of this file is reached at the same port. */
+/** Every VM in this file uses the same port, so that the address that cctl pinned stays valid. */
 let apiPort = 0;
 async function forward(vm: Vm): Promise<void> {
   expect(apiPort).not.toBe(0);
@@ -235,7 +252,7 @@ async function forward(vm: Vm): Promise<void> {
 const memoryMiB = 1536;
 
 describe("a live system", () => {
-  test("refuses the disk of somebody else, the installed, the small, the ambiguous and its own medium; then installs", async () => {
+  test("refuses a foreign, an installed, a too small and an ambiguous disk and its own boot media, then installs", async () => {
     const disks = [system, installed, small, ...twins];
     const others = [installed, small, ...twins];
     const live = liveBoot(image, { document: installOn("{ disk: { serial: system } }") });
@@ -244,35 +261,40 @@ describe("a live system", () => {
     await withVm(options, async (vm) => {
       apiPort = vm.port(7443);
       await operator.enroll(vm, "node1", 900_000);
-      await shown(
+      await expectOnConsole(
         vm,
         /error: install\.disk: disk \/dev\/vd\w \(no model, serial system, 6 GiB\) holds data: ext4 "OLD-ROOT" on the whole disk at 0x438/,
       );
-      expect(await failure("install", /OLD-ROOT/)).toContain("hint: wipe: true destroys it; or name another disk");
+      expect(await waitForFailure("install", /OLD-ROOT/)).toContain(
+        "hint: wipe: true destroys it; or name another disk",
+      );
 
       await apply(installOn("{ disk: { serial: small } }"));
-      const tooSmall = await failure("install", /serial small, 64 MiB\): the disk has/);
+      const tooSmall = await waitForFailure("install", /serial small, 64 MiB\): the disk has/);
       const [, needed = "0"] = /the disk has 67108864 bytes, (\d+) are needed/.exec(tooSmall) ?? [];
       expect(Number(needed)).toBeGreaterThan(4096 * MIB);
 
       await apply(installOn("{ disk: { serial: installed }, wipe: true }"));
-      expect(await failure("install", /holds an installed Corium, which wipe never covers/)).toContain(
+      expect(await waitForFailure("install", /holds an installed Corium, which wipe never covers/)).toContain(
         "serial installed",
       );
 
       await apply(installOn("{ disk: { bus: usb }, wipe: true }"));
-      expect(await failure("install", /no disk matches \{bus: usb\}/)).toMatch(
+      expect(await waitForFailure("install", /no disk matches \{bus: usb\}/)).toMatch(
         /\/dev\/sd\w \(.*the medium that this system booted from/,
       );
 
       await apply(installOn("{ disk: { serial: twin }, wipe: true }"));
-      const twin = await failure("install", /no disk matches \{serial: twin\}/);
+      const twin = await waitForFailure("install", /no disk matches \{serial: twin\}/);
       expectBothTwins(twin);
 
       await apply(goodInstall + storage(false) + forbidden);
-      await failure("install", /disks\[3\]\.device: disk \/dev\/vd\w \(.*\) is claimed already by install\.disk/);
+      await waitForFailure(
+        "install",
+        /disks\[3\]\.device: disk \/dev\/vd\w \(.*\) is claimed already by install\.disk/,
+      );
 
-      expect(await written(vm, disks, disks)).toEqual([]);
+      expect(await listWrittenDisks(vm, disks, disks)).toEqual([]);
       await vm.pause();
       await expectUnchanged(disks);
       await vm.resume();
@@ -285,11 +307,11 @@ describe("a live system", () => {
 });
 
 describe("a first boot from disk", () => {
-  test("stops at every such disk at once, goes through with consent, and never at a mounted one", async () => {
+  test("reports all foreign disks at once, wipes them with consent, and refuses a mounted one", async () => {
     await withVm({ name: "refusals-disk", memoryMiB, disks: node }, async (vm) => {
       await forward(vm);
-      // A model only where the bus gives one; everything that is wrong with the document, in one go.
-      const wanted = [
+      // All problems with the document are reported together. A model appears only if the bus provides one.
+      const expectedMessages = [
         /raid\[0\]\.devices\[0\]: disk \/dev\/sd\w \(QEMU HARDDISK, serial old-ext4, 256 MiB\) holds data: ext4 "PHOTOS" on the whole disk at 0x438/,
         /raid\[0\]\.devices\[1\]: disk \/dev\/nvme0n1 \(QEMU NVMe Ctrl, serial foreign-a, 256 MiB\) holds data: linux_raid_member "otherhost:theirs" on the whole disk at 0x1000; it is a member of array theirs, together with \/dev\/vd\w \(no model, serial foreign-b, 256 MiB\)/,
         /disks\[0\]\.device: disk \/dev\/vd\w \(no model, serial gpt-ext4, 256 MiB\) holds data: .*gpt on the whole disk at .*ext4 .*on partition 1/,
@@ -297,37 +319,37 @@ describe("a first boot from disk", () => {
         /disks\[3\]\.device: no disk matches \/dev\/disk\/by-id\/virtio-system/,
         /\(no model, serial system, 6 GiB\).*: the disk under the running system/,
       ];
-      // The document that came along names the system only for itself.
-      await failure("bootstrap", /PHOTOS/, 900_000);
+      // The document from the installation names the system disk only as the install target.
+      await waitForFailure("bootstrap", /PHOTOS/, 900_000);
       await apply(head + storage(false) + forbidden);
-      const reason = await failure("bootstrap", /disks\[3\]\.device/);
-      for (const pattern of wanted) await shown(vm, pattern);
-      for (const pattern of wanted) expect(reason).toMatch(pattern);
+      const reason = await waitForFailure("bootstrap", /disks\[3\]\.device/);
+      for (const pattern of expectedMessages) await expectOnConsole(vm, pattern);
+      for (const pattern of expectedMessages) expect(reason).toMatch(pattern);
       expectBothTwins(reason);
       expect(await operator.must(["operations", "node1"])).toContain("serial foreign-b");
 
-      expect(await written(vm, node, [...refused, ...untouched])).toEqual([]);
+      expect(await listWrittenDisks(vm, node, [...refused, ...untouched])).toEqual([]);
       await vm.pause();
       await expectUnchanged([...refused, ...untouched]);
       await vm.resume();
 
       await apply(head + everyKind);
-      const told = await failure("bootstrap", /serial k-hibernated, 64 MiB\) holds data/);
+      const signatureReason = await waitForFailure("bootstrap", /serial k-hibernated, 64 MiB\) holds data/);
       for (const { serial, type } of kinds)
-        expect(told).toMatch(
+        expect(signatureReason).toMatch(
           new RegExp(`serial ${serial}, 64 MiB\\) holds data: ([^\\n]*, )?${type} .*on the whole disk`),
         );
-      expect(await written(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
+      expect(await listWrittenDisks(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
 
       await vm.shell.waitReady(60_000);
       await synchronizeClock(vm.shell);
       await vm.shell.must("mkdir /run/old && mount /dev/disk/by-id/virtio-gpt-ext4-part1 /run/old");
       await apply(head + storage(true));
-      const mounted = await failure("bootstrap", /in use/);
+      const mounted = await waitForFailure("bootstrap", /in use/);
       expect(mounted).toMatch(/serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
       expect(mounted).not.toContain("holds data");
-      await shown(vm, /serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
-      expect(await written(vm, node, [oldExt4, foreignA, blank, ...twins, ...untouched])).toEqual([]);
+      await expectOnConsole(vm, /serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
+      expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank, ...twins, ...untouched])).toEqual([]);
 
       await vm.shell.must("umount /run/old");
       await operator.must(["retry", "node1", "--yes"], 600_000);
@@ -336,16 +358,16 @@ describe("a first boot from disk", () => {
       expect(
         await vm.shell.must("for at in /var/lib/k0s /srv/photos /srv/scratch; do findmnt -no FSTYPE $at; done"),
       ).toBe("ext4\next4\next4");
-      // The counters count: what was given by name was written.
-      expect(await written(vm, node, [oldExt4, foreignA, partitioned, blank])).toHaveLength(4);
-      expect(await written(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
+      // This shows that the write counters work: the disks that the document names were written to.
+      expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, partitioned, blank])).toHaveLength(4);
+      expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
       await vm.powerdown();
       await vm.waitExit(180_000);
     });
     await expectUnchanged([...twins, ...untouched, ...kinds]);
   }, 2_400_000);
 
-  test("and its second boot assembles its own array and no other", async () => {
+  test("is followed by a second boot that assembles its own array and no other", async () => {
     await withVm({ name: "refusals-again", memoryMiB, disks: node }, async (vm) => {
       await forward(vm);
       await operator.waitInService("node1", 900_000);
@@ -353,10 +375,10 @@ describe("a first boot from disk", () => {
       await vm.shell.waitReady(60_000);
       expect(await vm.shell.must("grep -c ^md /proc/mdstat")).toBe("1");
       expect(vm.console.text()).not.toContain("File exists");
-      // Whole, and left alone: the kernel sees both members of the strangers' array.
+      // The foreign array is complete and still left alone: the kernel sees both of its members.
       const strangers = "mdadm --examine /dev/disk/by-id/virtio-stranger-* | grep -c otherhost:strangers";
       expect(await vm.shell.must(strangers)).toBe("2");
-      expect(await written(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
+      expect(await listWrittenDisks(vm, node, [...twins, ...untouched, ...kinds])).toEqual([]);
       await vm.powerdown();
       await vm.waitExit(180_000);
     });

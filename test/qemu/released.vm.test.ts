@@ -1,7 +1,7 @@
 // budget: 2400 s
 /**
- * A node that an earlier release installed (test/released) boots this one: a virtual machine is given its state, runs k0s as that
- * release left it, and is switched off and on.
+ * Tests that this release boots on a node that an earlier release installed (test/released). A VM gets that node's
+ * state, runs k0s as the earlier release left it, and is power-cycled.
  */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -27,33 +27,34 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-async function switchOn(): Promise<Vm> {
+async function powerOn(): Promise<Vm> {
   vm = await startVm({ name: "released", memoryMiB: 1536, disks });
-  // Nothing is typed on the shell's port before the console is up: GRUB would read it.
+  // Nothing may be sent to the shell's port before the console is up, because GRUB would read it.
   await vm.console.expect(/phase: [a-z -]+\(slot A\)/, BOOT_MS);
   await vm.shell.waitReady(BOOT_MS);
   return vm;
 }
 
-const put = (path: string, content: string | Uint8Array, mode: string): string =>
+const renderWriteScript = (path: string, content: string | Uint8Array, mode: string): string =>
   `mkdir -p "$(dirname ${path})" && base64 -d >${path} <<'END' && chmod ${mode} ${path}
 ${Buffer.from(content).toString("base64")}
 END`;
 
-const link = (path: string, target: string): string => `mkdir -p "$(dirname ${path})" && ln -sf ${target} ${path}`;
+const renderLinkScript = (path: string, target: string): string =>
+  `mkdir -p "$(dirname ${path})" && ln -sf ${target} ${path}`;
 
-/** As a node's own root asks it. */
-async function ask<T>({ shell }: Vm, path: string, posted?: object): Promise<T> {
-  const post = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(posted) };
-  const options = { unix: "/run/corium/api.sock", ...(posted === undefined ? {} : post) };
+/** Calls the API through the local socket, as root on the node would. */
+async function callLocalApi<T>({ shell }: Vm, path: string, body?: object): Promise<T> {
+  const post = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+  const options = { unix: "/run/corium/api.sock", ...(body === undefined ? {} : post) };
   const script = `const answer = await fetch("http://node${path}", ${JSON.stringify(options)});
 console.log(await answer.text());`;
   const run = "BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /run/.ask.js";
   return JSON.parse(await shell.must(`cat >/run/.ask.js <<'END'\n${script}\nEND\n${run}`)) as T;
 }
 
-/** The UIDs of the cluster and of its add-on: others if either were made anew. */
-const identities = ({ shell }: Vm): Promise<string> =>
+/** Reads the UIDs of the cluster and its add-on, which would change if either were recreated. */
+const readUids = ({ shell }: Vm): Promise<string> =>
   shell.must(
     `k0s kubectl get namespace kube-system -o 'jsonpath={.metadata.uid}'; echo
      k0s kubectl get charts.helm.k0sproject.io k0s-addon-chart-web -n kube-system -o 'jsonpath={.metadata.uid}'`,
@@ -66,34 +67,36 @@ const hasAddon = async ({ shell }: Vm): Promise<boolean> => {
 };
 
 test(
-  "a node of an earlier release is rendered anew once, keeps its cluster and its add-on, and takes an apply",
+  "a node from an earlier release is re-rendered once, keeps its cluster and add-on, and accepts an apply",
   async () => {
-    const before = await switchOn();
+    const before = await powerOn();
     const { shell } = before;
     await shell.must("systemctl stop corium-bootstrap corium-apid && rm -f /var/lib/corium/corium.db*");
-    await shell.must(put("/var/lib/corium/corium.db", releasedDatabase("alone"), "600"));
+    await shell.must(renderWriteScript("/var/lib/corium/corium.db", releasedDatabase("alone"), "600"));
     for (const [path, file] of releasedFiles("alone")) {
-      await shell.must("target" in file ? link(path, file.target) : put(path, file.content, file.mode));
+      await shell.must(
+        "target" in file ? renderLinkScript(path, file.target) : renderWriteScript(path, file.content, file.mode),
+      );
     }
-    // As the earlier release would have booted it.
+    // Activates the state as the earlier release would have at boot.
     await shell.must(`cp -a /var/lib/corium/etc/. /etc/ && hostname node1 && systemctl daemon-reload`);
     await shell.must(`systemctl start ${K0S_UNIT}`, BOOT_MS);
     await until("the add-on", () => hasAddon(before), LIMIT);
-    const known = await identities(before);
+    const uidsBefore = await readUids(before);
     await shell.must("sync");
     await before.kill();
     await before.stop();
 
-    const after = await switchOn();
+    const after = await powerOn();
     await until("the add-on", () => hasAddon(after), LIMIT);
-    expect(await identities(after)).toBe(known);
+    expect(await readUids(after)).toBe(uidsBefore);
     expect(await after.shell.must(`systemctl show ${K0S_UNIT} -p ExecStart`)).toContain(
       "--disable-components=update-prober",
     );
     const node = await until(
       "in sync",
       async () => {
-        const found = await ask<NodeAnswer>(after, "/v1/node");
+        const found = await callLocalApi<NodeAnswer>(after, "/v1/node");
         return found.config.state === "in-sync" && found;
       },
       LIMIT,
@@ -101,14 +104,14 @@ test(
     expect([node.phase, node.hostname, node.config.reasons]).toEqual(["in-service", "node1", []]);
 
     await after.shell.must("systemctl restart corium-apid");
-    const { operations } = await ask<OperationsAnswer>(after, "/v1/operations");
+    const { operations } = await callLocalApi<OperationsAnswer>(after, "/v1/operations");
     expect(operations.map(({ kind, phase }) => [kind, phase])).toEqual([
       ["render", "succeeded"],
       ["bootstrap", "succeeded"],
     ]);
 
     const document = `${await after.shell.must("cat /etc/corium/config.yaml")}\nupgrades: { automatic: download }\n`;
-    expect(await ask<object>(after, "/v1/config", { document })).toMatchObject({ status: "reconciled" });
+    expect(await callLocalApi<object>(after, "/v1/config", { document })).toMatchObject({ status: "reconciled" });
     expect(await after.shell.must("systemctl is-active corium-upgrade.timer corium-disk-care.timer")).toBe(
       "active\nactive",
     );

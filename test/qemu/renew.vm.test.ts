@@ -1,7 +1,7 @@
 // budget: 2400 s
 /**
- * Renewal from the outside. The node is installed by the image of the tests and then made unbootable; or by the image that
- * CORIUM_VM_EARLIER_IMAGE names, and left as it is.
+ * Tests renewing a node from boot media. The node is installed with the test image and then made unbootable. If
+ * CORIUM_VM_EARLIER_IMAGE is set, it is installed with that image instead and left intact.
  */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -36,15 +36,15 @@ async function partitionOf({ path = "" }: DiskOptions, name: string): Promise<Gp
   return found;
 }
 
-async function destroy(disk: DiskOptions, ...names: readonly string[]): Promise<void> {
+async function corruptPartitions(disk: DiskOptions, ...names: readonly string[]): Promise<void> {
   for (const name of names) {
     const { startBytes } = await partitionOf(disk, name);
     await runTool(["qemu-io", "-c", `write -P 0x55 ${startBytes} ${MIB}`, disk.path ?? ""]);
   }
 }
 
-/** The same disk under a new overlay, which shows afterwards what was written. */
-const overlaid = async (disk: DiskOptions): Promise<DiskOptions> => ({
+/** Puts a new overlay on the disk, so that later writes can be identified. */
+const addOverlay = async (disk: DiskOptions): Promise<DiskOptions> => ({
   ...disk,
   path: await createQcow2(`${disk.path}.over`, { backing: disk.path ?? "" }),
 });
@@ -57,15 +57,18 @@ async function isWritten(disk: DiskOptions, name: string): Promise<boolean> {
   );
 }
 
-const writtenOf = async (disk: DiskOptions): Promise<readonly string[]> => {
+const listWrittenPartitions = async (disk: DiskOptions): Promise<readonly string[]> => {
   const written: string[] = [];
   for (const name of ["boot-a", "root-a", "boot-b", "root-b", "state", "data"])
     if (await isWritten(disk, `corium-${name}`)) written.push(name);
   return written;
 };
 
-/** The UID of the cluster, an object in it, files on the data partition and the array, and the node's own kernel arguments. */
-const whatItHolds = ({ shell }: Vm): Promise<string> =>
+/**
+ * Reads the UIDs of the cluster and of an object in it, files on the data partition and the array, and the node's own
+ * kernel arguments.
+ */
+const readPreservedState = ({ shell }: Vm): Promise<string> =>
   until(
     "the cluster",
     async () => {
@@ -82,46 +85,49 @@ const whatItHolds = ({ shell }: Vm): Promise<string> =>
 async function renewAtTheMenu(vm: Vm): Promise<void> {
   const key = typist(vm, BOOT_MS);
   await vm.console.expect(/w {2}renew: [^]*a letter, then Enter:/, BOOT_MS);
-  const [question] = await key("w", /(q to go back|nothing was changed)/);
-  expect(vm.console.tail(14), question).toMatch(
+  const [prompt] = await key("w", /(q to go back|nothing was changed)/);
+  expect(vm.console.tail(14), prompt).toMatch(
     /node: node1, [^]*disk: .*serial system[^]*from: \S+ with k0s v.* in slot A\nto: \S+ with k0s v.* in slot B\n[^]*type: renew node1\n/,
   );
-  const [answer] = await key("renew node1", /[^]*(is renewed|Corium rescue menu)/);
-  expect(answer).toContain("node1 is renewed");
+  const [output] = await key("renew node1", /[^]*(is renewed|Corium rescue menu)/);
+  expect(output).toContain("node1 is renewed");
 }
 
 test(
-  "a node in service is renewed at the medium's menu, and comes back with its claim, its cluster and its data",
+  "a node is renewed from the boot media's menu, and keeps its claim, its cluster and its data",
   async () => {
     const operator = await openOperator();
     const installed = await installedSystem(earlier ?? image, directory);
     const data = ["data-a", "data-b"].map((serial) => ({ serial, path: createRaw(join(directory, serial), 512) }));
     const machine = { memoryMiB: 1536, forwards: [7443], hostPorts: { 7443: await freePort() } };
     try {
-      const held = await withVm({ ...machine, name: "renew-before", disks: [installed, ...data] }, async (vm) => {
-        await operator.enroll(vm, "node1", BOOT_MS, MIRRORED_NODE);
-        await vm.shell.waitReady(BOOT_MS);
-        await synchronizeClock(vm.shell);
-        const node = await operator.waitInService("node1", BOOT_MS);
-        expect(node.os.booted.digest).toBe(imageFacts(earlier ?? image).rootHash);
-        await vm.shell.must(`set -e
+      const stateBefore = await withVm(
+        { ...machine, name: "renew-before", disks: [installed, ...data] },
+        async (vm) => {
+          await operator.enroll(vm, "node1", BOOT_MS, MIRRORED_NODE);
+          await vm.shell.waitReady(BOOT_MS);
+          await synchronizeClock(vm.shell);
+          const node = await operator.waitInService("node1", BOOT_MS);
+          expect(node.os.booted.digest).toBe(imageFacts(earlier ?? image).rootHash);
+          await vm.shell.must(`set -e
           echo '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"kept","namespace":"default"}}' | k0s kubectl apply -f -
           head -c 1M /dev/urandom >/srv/kept; head -c 1M /dev/urandom >/var/lib/k0s/kept`);
-        const found = await whatItHolds(vm);
-        await vm.shell.must("sync");
-        await vm.kill();
-        return found;
-      });
-      if (earlier === undefined) await destroy(installed, "corium-bios", "corium-esp", "corium-root-a");
+          const found = await readPreservedState(vm);
+          await vm.shell.must("sync");
+          await vm.kill();
+          return found;
+        },
+      );
+      if (earlier === undefined) await corruptPartitions(installed, "corium-bios", "corium-esp", "corium-root-a");
 
-      const system = await overlaid(installed);
+      const system = await addOverlay(installed);
       const disks = [system, ...data];
       const rescue = liveBoot(image, { append: `${RESCUE} hostname=medium` });
       await withVm({ ...machine, name: "renew-menu", disks, ...rescue, shell: false }, async (vm) => {
         await renewAtTheMenu(vm);
         expect([await vm.writeCount("data-a"), await vm.writeCount("data-b")]).toEqual([0, 0]);
       });
-      expect(await writtenOf(system)).toEqual(["boot-b", "root-b"]);
+      expect(await listWrittenPartitions(system)).toEqual(["boot-b", "root-b"]);
 
       await withVm({ ...machine, name: "renew-after", disks }, async (vm) => {
         await vm.console.expect(/phase: [a-z -]+\(slot B\)/, BOOT_MS);
@@ -129,7 +135,7 @@ test(
         await synchronizeClock(vm.shell);
         const node = await operator.waitInService("node1", BOOT_MS);
         expect(node.os.booted.digest).toBe(imageFacts(image).rootHash);
-        expect(await whatItHolds(vm)).toBe(held);
+        expect(await readPreservedState(vm)).toBe(stateBefore);
         const document = MIRRORED_NODE.replace(
           "node: { name: node1 }",
           "node: { name: node1, sysctls: { vm.swappiness: 7 } }",
@@ -155,16 +161,16 @@ async function renewUnattended(name: string, disks: readonly DiskOptions[]): Pro
 }
 
 test.skipIf(process.env["CORIUM_VM_MIRRORED"] === undefined)(
-  "a mirrored system is renewed unattended on both disks, then on one alone; the stale one does not win [needs CORIUM_VM_MIRRORED]",
+  "a mirrored system is renewed unattended on both disks, then on one alone; the stale disk does not win [needs CORIUM_VM_MIRRORED]",
   async () => {
     const pair = await installedPair(earlier ?? image, join(directory, "pair"));
-    for (const disk of pair) await destroy(disk, "corium-root-a");
-    const [first, second] = [await overlaid(pair[0]), await overlaid(pair[1])];
+    for (const disk of pair) await corruptPartitions(disk, "corium-root-a");
+    const [first, second] = [await addOverlay(pair[0]), await addOverlay(pair[1])];
     await renewUnattended("renew-both", [first, second]);
-    for (const disk of [first, second]) expect(await writtenOf(disk)).toEqual(["boot-b", "root-b"]);
+    for (const disk of [first, second]) expect(await listWrittenPartitions(disk)).toEqual(["boot-b", "root-b"]);
 
-    // Without an ESP nothing tells the generation of the disk that is away.
-    await destroy(first, "corium-esp", "corium-boot-a", "corium-root-b");
+    // Without an ESP, nothing records the generation of the missing disk.
+    await corruptPartitions(first, "corium-esp", "corium-boot-a", "corium-root-b");
     await renewUnattended("renew-alone", [first]);
     const disks = [
       { ...second, bootIndex: 0 },

@@ -1,7 +1,8 @@
 // budget: 3000 s
 /**
- * A node that is reset, with its data disks kept and then wiped. One system disk and two data disks; each test goes on with what
- * the one before left on them. The machine is switched on anew after each restart: an emulator loads the next kernel faster so.
+ * Tests resetting a node, first keeping its data disks and then wiping them. One system disk and two data disks are
+ * used, and each test continues from the previous one. QEMU is restarted instead of rebooting the guest, because the
+ * next kernel then loads faster.
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -16,7 +17,7 @@ import { openOperator } from "../../sandbox/qemu/node.ts";
 import type { DiskOptions } from "../../sandbox/qemu/options.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
-/** `wipe: true` would take the kept array, were it not known as this node's. */
+/** `wipe: true` would destroy the kept array if the node did not recognize it as its own. */
 const document = `${MIRRORED_NODE.replace("/var/lib/k0s", "/srv/data\n    wipe: true")}wireguard:
   - name: wg0
     address: 10.9.0.1/24
@@ -46,14 +47,14 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Claims the machine under a name of its own: after each reset it is another node. */
-async function switchOn(name: string, given?: string): Promise<Vm> {
+/** Boots and claims the machine under a new name, because it is a different node after each reset. */
+async function powerOn(name: string, nodeDocument?: string): Promise<Vm> {
   await started?.stop();
   const disks = [system, ...data];
   const vm = await startVm({ name: "reset", memoryMiB: 1536, disks, forwards: [7443], isRebootExit: true });
   started = vm;
-  // Nothing is typed on the shell's port before the console is up: GRUB would read it.
-  await operator.enroll(vm, name, BOOT_MS, given);
+  // Nothing may be sent to the shell's port before the console is up, because GRUB would read it.
+  await operator.enroll(vm, name, BOOT_MS, nodeDocument);
   await vm.shell.waitReady(BOOT_MS);
   await synchronizeClock(vm.shell);
   return vm;
@@ -66,35 +67,35 @@ function machine(): Vm {
 
 async function reset(name: string, ...flags: readonly string[]): Promise<string> {
   const argv = ["reset", name, "--destroy-cluster", "--yes", "--confirm", "node1", ...flags];
-  const said = await operator.must(argv, 600_000);
+  const output = await operator.must(argv, 600_000);
   await machine().console.expect(/reboot: Restarting system/, 300_000);
   await machine().waitExit(120_000);
-  return said;
+  return output;
 }
 
-const memberOf = (serial: string): string =>
+const printArrayUuid = (serial: string): string =>
   `mdadm --examine --export /dev/disk/by-id/virtio-${serial} 2>/dev/null | sed -n 's/^MD_UUID=//p'`;
 let before = { array: "", machineId: "", precious: "" };
 
 describe("a node in service", () => {
   test("comes into service, with a file on its array", async () => {
-    const { shell } = await switchOn("first", document);
+    const { shell } = await powerOn("first", document);
     await operator.waitInService("first", SERVICE_MS);
     await shell.must(
       "head -c 3000000 /dev/urandom >/srv/data/precious; sync -f /srv/data; touch /opt/cni/bin/old-plugin",
     );
     before = {
-      array: await shell.must(memberOf("data-a")),
+      array: await shell.must(printArrayUuid("data-a")),
       machineId: await shell.must("cat /etc/machine-id"),
       precious: await shell.must("sha256sum </srv/data/precious"),
     };
     expect(before.array).toMatch(/^[0-9a-f:]{35}$/);
   }, 2_000_000);
 
-  test("says what a reset would erase, and is not reset without the cluster's end agreed to, nor under another name", async () => {
+  test("shows what a reset would erase, and refuses one without --destroy-cluster or with the wrong name", async () => {
     const { shell } = machine();
-    const all = async (): Promise<unknown> => [await keptFiles(shell), await unitRun(shell, K0S_UNIT)];
-    const untouched = await all();
+    const snapshotState = async (): Promise<unknown> => [await keptFiles(shell), await unitRun(shell, K0S_UNIT)];
+    const untouched = await snapshotState();
     const plan = await operator.must(["reset", "first", "--destroy-cluster", "--dry-run"]);
     expect(plan).toMatch(/erased:\n +- what makes this machine node1 of cluster demo/);
     expect(plan).toMatch(/kept:\n[^:]*\n +- array data on /);
@@ -102,15 +103,15 @@ describe("a node in service", () => {
     expect([alone.exitCode, alone.stderr]).toEqual([1, expect.stringContaining("this is the only controller")]);
     const other = await operator.cctl(["reset", "first", "--destroy-cluster", "--yes", "--confirm", "node2"]);
     expect([other.exitCode, other.stderr]).toEqual([1, expect.stringContaining("that is not node1")]);
-    expect(await all()).toEqual(untouched);
+    expect(await snapshotState()).toEqual(untouched);
   }, 300_000);
 });
 
 describe("reset with its data disks kept", () => {
-  test("comes back held and unclaimed, with nothing of the node left; a claim alone leaves it waiting", async () => {
-    const said = await reset("first");
-    expect(said).toContain("it restarts, unclaimed, with another fingerprint");
-    const { shell } = await switchOn("second");
+  test("comes back unclaimed and on hold with no node state left, and keeps waiting after a claim without a document", async () => {
+    const output = await reset("first");
+    expect(output).toContain("it restarts, unclaimed, with another fingerprint");
+    const { shell } = await powerOn("second");
     const { baseline, documents, owned } = await readDatabase(shell);
     expect([baseline, documents, owned.map(({ name }) => name)]).toEqual([null, [], ["data"]]);
     expect(await shell.must("cat /etc/machine-id")).toBe(before.machineId);
@@ -123,34 +124,34 @@ describe("reset with its data disks kept", () => {
     expect(await shell.must("cat /proc/mdstat 2>/dev/null | grep -c raid1 || true")).toBe("0");
     expect((await shell.run("ip link show wg0")).exitCode).not.toBe(0);
     expect((await unitRun(shell, K0S_UNIT)).activeState).toBe("inactive");
-    // Claimed and given nothing: it does nothing.
+    // A node that is claimed without a document must do nothing.
     await Bun.sleep(20_000);
     const node = await operator.status("second");
     expect([node?.bootstrapped, node?.storage.arrays]).toEqual([false, []]);
     expect(await shell.must("cat /run/corium/bootstrap.json")).toContain(
       "waiting for a claim together with a document",
     );
-    expect(await shell.must(memberOf("data-a"))).toBe(before.array);
+    expect(await shell.must(printArrayUuid("data-a"))).toBe(before.array);
   }, 1_500_000);
 
-  test("given the same document it takes its array over, wipe or not, and the file is there", async () => {
+  test("adopts its array with its data when given the same document, despite wipe: true", async () => {
     const { shell } = machine();
     const path = join(operator.directory, "again.yaml");
     writeFileSync(path, document);
     await operator.must(["apply", "second", "--file", path, "--yes"], 300_000);
     const node = await operator.waitInService("second", SERVICE_MS);
     expect(node.storage.arrays).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
-    expect(await shell.must(memberOf("data-b"))).toBe(before.array);
+    expect(await shell.must(printArrayUuid("data-b"))).toBe(before.array);
     expect(await shell.must("sha256sum </srv/data/precious")).toBe(before.precious);
     expect((await unitRun(shell, K0S_UNIT)).activeState).toBe("active");
   }, 1_200_000);
 });
 
 describe("reset with its data disks wiped", () => {
-  test("k0s reset fails on the way, and the node ends reset all the same, the array gone", async () => {
+  test("completes the reset and wipes the array even if k0s reset fails", async () => {
     await setFault(machine().shell, "reset-busy");
     await reset("second", "--wipe-disks");
-    const { shell } = await switchOn("third");
+    const { shell } = await powerOn("third");
     expect((await readDatabase(shell)).owned).toEqual([]);
     for (const serial of SERIALS) {
       const left = await shell.must(`wipefs --noheadings /dev/disk/by-id/virtio-${serial}`);

@@ -1,5 +1,8 @@
 // budget: 2400 s
-/** A system on disks with sectors of 4096 bytes (NVMe): two of them, and each alone. Only UEFI starts from such disks. */
+/**
+ * Tests a mirrored system on NVMe disks with 4096-byte sectors, booted with both disks and with one. Only UEFI can boot
+ * from such disks.
+ */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,16 +16,16 @@ const image = await testImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-sectors-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-const large = (serial: string) =>
+const create4kDisk = (serial: string) =>
   ({ serial, path: createRaw(join(directory, `${serial}.raw`), 6144), bus: "nvme", sectorBytes: 4096 }) as const;
-const [first, second] = [large("first"), large("second")];
+const [first, second] = [create4kDisk("first"), create4kDisk("second")];
 const document = `api: { enabled: true, awaitConfig: true }
 install: { disk: { serial: first }, mirror: { serial: second } }
 `;
 
 describe("disks with sectors of 4096 bytes", () => {
   test(
-    "a machine that a BIOS has started is not installed onto them, and is told the cure",
+    "are refused as install targets after a BIOS boot, with a hint to use UEFI",
     async () => {
       const live = { name: "sectors-bios", memoryMiB: 1536, disks: [first, second], ...liveBoot(image, { document }) };
       await withVm(live, async (vm) => {
@@ -35,7 +38,7 @@ describe("disks with sectors of 4096 bytes", () => {
   );
 
   test(
-    "started by UEFI it is, onto both",
+    "are both installed to after a UEFI boot",
     async () => {
       const live = {
         name: "sectors-install",
@@ -58,7 +61,7 @@ describe("disks with sectors of 4096 bytes", () => {
     ["the second alone", [{ ...second, bootIndex: 0 }], "degraded 1/2"],
   ] as const) {
     test(
-      `it starts from ${name}`,
+      `the system boots from ${name}`,
       async () => {
         const machine = { name: "sectors", firmware: "ovmf", memoryMiB: 1024, disks } as const;
         await withVm(machine, async (vm) => {

@@ -1,5 +1,5 @@
 // budget: 10800 s
-/** A node in service grows while its power is cut. */
+/** Tests adding peers and disks to a node in service while its power is cut. */
 import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,7 +21,7 @@ const SUBJECTS = [
 ];
 
 for (const { title, growth, serials } of SUBJECTS)
-  test(`${title}: no packet is lost, and after each cut it is as before or as after`, async () => {
+  test(`${title}: no packet is lost, and each power loss leaves either the old or the new state`, async () => {
     const disks = serials.map((serial) => ({ serial, path: createRaw(join(directory, serial), 128) }));
     const node = await openOneNode(image, { name: `gain-${growth.name}`, disks });
     try {

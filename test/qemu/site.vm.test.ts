@@ -1,5 +1,5 @@
 // budget: 3000 s
-/** The fields of a site change on one node in service, with the real kernel, networkd and systemd. */
+/** Tests changing the site-specific fields on one node in service, with the real kernel, networkd and systemd. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { testImage } from "./harness/image.ts";
 import { type OneNode, openOneNode } from "./harness/one-node.ts";
@@ -12,26 +12,26 @@ import * as outbound from "./site/outbound.ts";
 
 setDefaultTimeout(1_200_000);
 
-interface Subject {
+interface CaseModule {
   readonly CASES: Record<string, (node: OneNode) => Promise<void>>;
   readonly KEPT?: { readonly yaml: string; readonly expectIn: (node: OneNode) => Promise<void> };
 }
 
 const BARE = "role: single\nnode: { name: node1 }\napi: { enabled: true }\n";
 const K0S_JOURNAL = "journalctl -b -n 40 --no-pager -u k0scontroller; ls -lR /var/lib/k0s/pki";
-/** Storage that was added stays, so it comes last. */
-const SUBJECTS: readonly Subject[] = [links, outbound, host, images, move, grow];
-const kept = SUBJECTS.flatMap((subject) => subject.KEPT ?? []);
+/** Added storage cannot be removed again, so those cases come last. */
+const CASE_MODULES: readonly CaseModule[] = [links, outbound, host, images, move, grow];
+const kept = CASE_MODULES.flatMap((subject) => subject.KEPT ?? []);
 
 const node = await openOneNode(await testImage(), { name: "site", ...links.MACHINE, ...grow.MACHINE });
 afterAll(() => node.close());
 
-test("the first boot has them", async () => {
+test("the first boot applies the site settings", async () => {
   await node.switchOn(BARE + kept.map(({ yaml }) => yaml).join(""));
   for (const each of kept) await each.expectIn(node);
 });
 
-test("they are there after a power cut, and are taken out again", async () => {
+test("the site settings survive a power loss, and can be removed", async () => {
   await node.shell.must("journalctl --sync", 60_000);
   await node.cut();
   await node.switchOn();
@@ -47,4 +47,5 @@ test("they are there after a power cut, and are taken out again", async () => {
   expect(await node.operator.must(["diff", "node1", "--output", "json"], 300_000)).toContain("in-sync");
 });
 
-for (const [name, carryOut] of SUBJECTS.flatMap(({ CASES }) => Object.entries(CASES))) test(name, () => carryOut(node));
+for (const [name, runCase] of CASE_MODULES.flatMap(({ CASES }) => Object.entries(CASES)))
+  test(name, () => runCase(node));

@@ -1,5 +1,8 @@
 // budget: 3000 s
-/** Documents of seed media, and those that the kernel command line names: from the medium, from an https server. */
+/**
+ * Tests where a node gets its document: from seed media, or from the boot media or HTTPS server that the kernel command
+ * line names.
+ */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -25,8 +28,8 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const authority = await createTestCa();
 
-/** The ISO with a certificate authority and a document of the site on it, as people add them with any ISO tool. */
-async function siteMedium(): Promise<string> {
+/** Adds a site CA and a document to the ISO, as a user would with any ISO tool. */
+async function buildSiteIso(): Promise<string> {
   const iso = join(directory, "site.iso");
   writeFileSync(join(directory, "ca.pem"), authority.cert);
   writeFileSync(join(directory, "node.yaml"), DOCUMENT);
@@ -42,15 +45,15 @@ async function siteMedium(): Promise<string> {
   return iso;
 }
 
-const medium = await siteMedium();
-const boot = (append: string) => ({ ...liveBoot(image, { append }), media: [{ path: medium }] });
+const siteIso = await buildSiteIso();
+const boot = (append: string) => ({ ...liveBoot(image, { append }), media: [{ path: siteIso }] });
 const disk = (name: string): DiskOptions => ({
   serial: "system",
   path: createRaw(join(directory, `${name}.raw`), 6144),
 });
 
-/** As sticks come from the shop: a partition with FAT on it. */
-async function seedStick(document: string): Promise<string> {
+/** Builds a seed image like a new USB drive, with one FAT partition. */
+async function buildSeedUsbImage(document: string): Promise<string> {
   const path = createRaw(join(directory, "stick.img"), 32);
   writeFileSync(join(directory, "stick.yaml"), document);
   await runTool(["sfdisk", "-q", path], "label: dos\nstart=2048, type=c\n");
@@ -59,8 +62,8 @@ async function seedStick(document: string): Promise<string> {
   return path;
 }
 
-/** As hypervisors make them. */
-async function seedDisc(userData: string): Promise<string> {
+/** Builds a cloud-init seed ISO, as hypervisors do. */
+async function buildSeedIso(userData: string): Promise<string> {
   const path = join(directory, "seed.iso");
   const root = mkdtempSync(join(directory, "seed-"));
   writeFileSync(join(root, "user-data"), userData);
@@ -69,27 +72,27 @@ async function seedDisc(userData: string): Promise<string> {
   return path;
 }
 
-/** Not on the console: that may look away for as long as a step takes. */
-const untilPartitioned =
+/** This script polls the disk, because the console may not refresh while a step is running. */
+const WAIT_UNTIL_PARTITIONED =
   "until [ x$(blkid -p -s PTTYPE -o value /dev/disk/by-id/virtio-system) = xgpt ]; do sleep 1; done";
 
-describe("a seed medium", () => {
+describe("seed media", () => {
   test(
-    "a stick labelled CORIUM at a site without DHCP: the machine installs itself with nobody there, and needs the stick no more",
+    "a USB drive labeled CORIUM installs a machine unattended without DHCP, and is not needed afterwards",
     async () => {
       const system = disk("stick");
       const live = liveBoot(image);
       const lan = { port: await freePort(), mac: "52:54:00:20:00:21" };
       const links = `links: [{ match: "${lan.mac}", addresses: [192.168.77.21/24, "2001:db8:77::21/64"] }]\n`;
-      const media = [...(live.media ?? []), { path: await seedStick(DOCUMENT + links), as: "usb" } as const];
+      const media = [...(live.media ?? []), { path: await buildSeedUsbImage(DOCUMENT + links), as: "usb" } as const];
       const machine = { memoryMiB: 1536, lan } as const;
       await withVm(
         { ...machine, name: "sources-stick", disks: [system], isRebootExit: true, ...live, media },
         async (vm) => {
-          // QEMU leases an address on the first card, so that one has no cable.
+          // QEMU offers DHCP on the first interface, so its link is taken down.
           await vm.setLink(false);
           await vm.shell.waitReady(LONG_MS);
-          await vm.shell.must(untilPartitioned, LONG_MS);
+          await vm.shell.must(WAIT_UNTIL_PARTITIONED, LONG_MS);
           expect(await vm.shell.must("grep -c /run/corium/seed /proc/mounts || true")).toBe("0");
           expect(await vm.shell.must("ip -o -4 address show scope global")).toBe("");
           await vm.console.expect(/reboot: Restarting system/, LONG_MS);
@@ -102,26 +105,26 @@ describe("a seed medium", () => {
         expect(await vm.shell.must("cat /etc/corium/config.yaml")).toBe((DOCUMENT + links).trim());
         await synchronizeClock(vm.shell);
         await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /phase: failed/ });
-        const known = "k0s kubectl get node unattended -o 'jsonpath={.status.addresses[0].address}'";
-        expect(await vm.shell.must(known, LONG_MS)).toBe("192.168.77.21");
+        const readNodeAddress = "k0s kubectl get node unattended -o 'jsonpath={.status.addresses[0].address}'";
+        expect(await vm.shell.must(readNodeAddress, LONG_MS)).toBe("192.168.77.21");
         const addresses = await vm.shell.must("ip -o address show scope global | awk '{ print $4 }'");
         expect(addresses).toBe("192.168.77.21/24\n2001:db8:77::21/64");
-        const wire = await openWire(lan.port);
-        wire.ask("192.168.77.21", "192.168.77.250", 200);
-        await until("an answer on the wire", async () => wire.claims.some(({ isAnswer }) => isAnswer), {
+        const arpMonitor = await openWire(lan.port);
+        arpMonitor.ask("192.168.77.21", "192.168.77.250", 200);
+        await until("an answer on the wire", async () => arpMonitor.claims.some(({ isAnswer }) => isAnswer), {
           limitMs: LONG_MS,
-        }).finally(() => wire.close());
+        }).finally(() => arpMonitor.close());
       });
     },
     3 * LONG_MS,
   );
 
   test(
-    "a disc labelled cidata with a cloud-config; a disk of the machine with such a label is not asked",
+    "a disc labeled cidata supplies a cloud-config, and a fixed disk with a seed label is ignored",
     async () => {
       const userData = `#cloud-config\nusers: [default]\ncorium:\n${DOCUMENT.replaceAll(/^/gm, "  ").trimEnd()}\n`;
       const live = liveBoot(image);
-      const media = [...(live.media ?? []), { path: await seedDisc(userData) }];
+      const media = [...(live.media ?? []), { path: await buildSeedIso(userData) }];
       const fixed = createRaw(join(directory, "fixed.raw"), 64);
       await runTool(["mkfs.vfat", "-n", "CORIUM", fixed]);
       writeFileSync(join(directory, "other.yaml"), DOCUMENT.replace("unattended", "somebody-else"));
@@ -129,7 +132,7 @@ describe("a seed medium", () => {
       const disks = [disk("disc"), { serial: "fixed", path: fixed }];
       await withVm({ name: "sources-disc", memoryMiB: 1536, disks, ...live, media }, async (vm) => {
         await vm.shell.waitReady(LONG_MS);
-        await vm.shell.must(untilPartitioned, LONG_MS);
+        await vm.shell.must(WAIT_UNTIL_PARTITIONED, LONG_MS);
         const log = await vm.shell.must("journalctl -b -u corium-bootstrap --no-pager -o cat");
         expect(log).toMatch(/\/dev\/vd[ab] is labelled CORIUM, but seeds are read from removable media only/);
         expect(await vm.writeCount("fixed")).toBe(0);
@@ -141,7 +144,7 @@ describe("a seed medium", () => {
 
 describe("a document that the kernel command line names", () => {
   test(
-    "from an https server, under UEFI: installs, reboots and comes into service with nobody there",
+    "is fetched over HTTPS under UEFI, and the node installs and comes into service unattended",
     async () => {
       const server = startServer({
         tls: await authority.server(),
@@ -166,7 +169,8 @@ describe("a document that the kernel command line names", () => {
         server.stop();
       }
       const installed = { ...system, bootIndex: 0 };
-      // With fresh variables: what was installed is found at its removable path, as on a machine that lost its own.
+      // The UEFI variables are fresh, so the system must be found at the removable media path, as on a machine that has
+      // lost its boot entries.
       await withVm({ name: "sources-disk", firmware: "ovmf", memoryMiB: 1536, disks: [installed] }, async (vm) => {
         await vm.shell.waitReady(LONG_MS);
         await vm.shell.must("test -d /sys/firmware/efi");
@@ -180,7 +184,7 @@ describe("a document that the kernel command line names", () => {
   );
 
   test(
-    "from the medium, but not the one that its hash pins: refused on the console, no disk is written",
+    "is refused on the console if it does not match the pinned hash, and no disk is written",
     async () => {
       const append = `corium.config=medium:/site/node.yaml corium.config.sha256=${"0".repeat(64)}`;
       await withVm({ name: "sources-pin", memoryMiB: 1536, disks: [disk("pin")], ...boot(append) }, async (vm) => {
@@ -192,14 +196,14 @@ describe("a document that the kernel command line names", () => {
   );
 
   test(
-    "from the medium, without a pin: the installation begins by itself",
+    "is read from the boot media without a pinned hash, and the installation starts automatically",
     async () => {
       const append = "corium.config=medium:/site/node.yaml";
       await withVm(
         { name: "sources-medium", memoryMiB: 1536, disks: [disk("medium")], ...boot(append) },
         async (vm) => {
           await vm.shell.waitReady(LONG_MS);
-          // On the disk, not on the console: that may look away for as long as a step takes.
+          // This polls the disk, because the console may not refresh while a step is running.
           await vm.shell.must("until [ x$(blkid -p -s PTTYPE -o value /dev/vda) = xgpt ]; do sleep 1; done", LONG_MS);
         },
       );

@@ -1,7 +1,7 @@
 // budget: 5400 s
 /**
- * Releases that are broken, each in its way, a power cut, and the node that comes back from them by itself. All of them render otherwise and
- * add to the database. Each takes two boots.
+ * Tests that a node recovers unattended from releases that are broken in various ways, and from power loss. Every
+ * release renders a file differently and adds a database migration. Each case takes two boots.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -31,7 +31,7 @@ afterAll(async () => {
 
 interface Fault extends Changes {
   readonly name: string;
-  /** Done to the node between staging and the trial. */
+  /** A script to run on the node between staging and the trial boot. */
   readonly afterStaging?: string;
   readonly settle?: string;
   readonly says: RegExp;
@@ -83,7 +83,7 @@ const FAULTS: readonly Fault[] = [
     files: {
       [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
         "[Service]\nExecStartPre=/usr/bin/systemd-run --on-active=30 --timer-property=AccuracySec=1 /usr/lib/corium/hang\n",
-      // All that could take the node back: the trial, the daemon and process 1.
+      // Freezes everything that could roll the node back: the trial unit, the daemon and PID 1.
       "/usr/lib/corium/hang": `#!/bin/sh
 cd /sys/fs/cgroup
 for each in system.slice/system-corium*trial.slice system.slice/corium-apid.service init.scope; do
@@ -100,7 +100,7 @@ done
       [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
         "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo spoilt >/var/lib/k0s/db/state.db; exit 1'\n",
     },
-    // Those are the words of another release, in an earlier boot.
+    // The excluded text comes from another release, in an earlier boot.
     says: /k0s ends and is started again and again(?!: no way)/,
   },
 ];
@@ -110,57 +110,62 @@ const source = startServer({ directory: join(directory, "0.3.0-dev/out"), tls: a
 afterAll(() => source.stop());
 
 let before: object = {};
-const all = async (): Promise<object> => ({ ...(await belongings()), sysctls: await run(`cat ${SYSCTLS}`) });
+const snapshotState = async (): Promise<object> => ({ ...(await belongings()), sysctls: await run(`cat ${SYSCTLS}`) });
 
 async function bringIntoService(): Promise<void> {
   await start(`upgrades: { automatic: apply, schedule: "2099-01-01 04:00", source: { url: "${source.url}" } }\n`);
   await run(`for each in /etc /var/lib/corium/etc; do echo '${authority.cert}' >$each/corium/site-ca.pem; done; sync`);
-  before = await all();
+  before = await snapshotState();
   expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [] });
 }
 
 function build(version: string, { edits = [], files = {} }: Changes): Promise<Bundle> {
-  const own = new Set(edits.map(([file]) => file));
-  return buildRelease(directory, version, { files, edits: [...NEXT.filter(([file]) => !own.has(file)), ...edits] });
+  const editedFiles = new Set(edits.map(([file]) => file));
+  return buildRelease(directory, version, {
+    files,
+    edits: [...NEXT.filter(([file]) => !editedFiles.has(file)), ...edits],
+  });
 }
 
-async function expectBack({ release }: Bundle, says: RegExp): Promise<void> {
-  expect(await all()).toEqual(before);
+async function expectRolledBack({ release }: Bundle, reason: RegExp): Promise<void> {
+  expect(await snapshotState()).toEqual(before);
   const now = await status();
   expect([now.running.version, now.target, now.previous]).toEqual(["0.1.0-dev", undefined, undefined]);
-  expect(now.failed[0]).toMatchObject({ digest: release.digest, reason: expect.stringMatching(says) });
+  expect(now.failed[0]).toMatchObject({ digest: release.digest, reason: expect.stringMatching(reason) });
   expect(now.snapshots).toHaveLength(1);
   expect((await node.operations())[0]).toMatchObject({ kind: "upgrade", phase: "rolled-back" });
   const env: unknown = JSON.parse(await run("corium bootstate show"));
   expect(env).toMatchObject({ good: "A", primary: "A", state: { B: "fail" } });
 }
 
-async function comesBack(fault: Fault): Promise<void> {
+async function expectRecoveryFrom(fault: Fault): Promise<void> {
   const bundle = await build(`0.2.${FAULTS.indexOf(fault)}-dev`, fault);
   if (fault.afterStaging !== undefined) {
     await node.operator.must(["upgrade", "node1", bundle.path, "--stage-only", "--yes"], SLOW_MS);
     await run(fault.afterStaging);
   }
-  const tried = await cctl("upgrade", bundle.path, "--yes", "--kubernetes", "--settle", fault.settle ?? "10m");
-  expect([tried.exitCode, tried.stderr], await told(tried)).toEqual([1, expect.stringMatching(fault.says)]);
-  await expectBack(bundle, fault.says);
+  const result = await cctl("upgrade", bundle.path, "--yes", "--kubernetes", "--settle", fault.settle ?? "10m");
+  expect([result.exitCode, result.stderr], await told(result)).toEqual([1, expect.stringMatching(fault.says)]);
+  await expectRolledBack(bundle, fault.says);
 }
 
-async function byTheTimer(): Promise<void> {
+async function expectRecoveryFromAutomaticUpgrade(): Promise<void> {
   const bundle = await build("0.3.0-dev", K0S_LOOPS);
   publish([dirname(bundle.path)], Date.now());
   await run("systemctl start corium-upgrade.service");
-  const isBack = async () => (await status()).failed.some(({ digest }) => digest === bundle.release.digest);
-  await until("the node to be back", isBack, { limitMs: SLOW_MS / 2, everyMs: 5000 }).catch(async (error: unknown) => {
-    throw new Error(await told(await cctl("status")), { cause: error });
-  });
+  const hasRolledBack = async () => (await status()).failed.some(({ digest }) => digest === bundle.release.digest);
+  await until("the node to be back", hasRolledBack, { limitMs: SLOW_MS / 2, everyMs: 5000 }).catch(
+    async (error: unknown) => {
+      throw new Error(await told(await cctl("status")), { cause: error });
+    },
+  );
   expect(source.requests).toContain("GET /corium-0.3.0-dev-amd64.raucb.pieces");
-  await expectBack(bundle, K0S_LOOPS.says);
+  await expectRolledBack(bundle, K0S_LOOPS.says);
 }
 
 const BOOTS = process.env["CORIUM_UPGRADE_BOOTS"] ?? "one";
 
-async function cutAnywhere(): Promise<void> {
+async function expectRecoveryFromPowerLoss(): Promise<void> {
   const seed = testSeed(20261225);
   const upgrade = await loggedUpgrade(process.env["CORIUM_UPGRADE_LOG"] ?? join(directory, "logged"));
   const log = readWriteLog(upgrade.log);
@@ -171,8 +176,8 @@ async function cutAnywhere(): Promise<void> {
   expect(cuts).toHaveLength(60);
   expect(new Set(cuts.map(({ end }) => end))).toEqual(new Set(ENDS));
 
-  const careless = moments.map((moment) => ({ ...moment, ignoredFlushes: 12 }));
-  const control = judgeCuts(upgrade, log, careless, directory).find(({ problems }) => problems.length > 0);
+  const withIgnoredFlushes = moments.map((moment) => ({ ...moment, ignoredFlushes: 12 }));
+  const control = judgeCuts(upgrade, log, withIgnoredFlushes, directory).find(({ problems }) => problems.length > 0);
   expect(control, "a disk that ignores its last flushes is found out").toBeDefined();
   process.stdout.write(`with flushes ignored, ${control?.name}: ${control?.problems[0]}\n`);
 
@@ -180,15 +185,22 @@ async function cutAnywhere(): Promise<void> {
 }
 
 const CASES = [
-  ["the timer finds a release whose k0s loops: the node is back by itself as it was, and says why", byTheTimer],
+  [
+    "the timer finds a release whose k0s loops: the node rolls back unattended and reports why",
+    expectRecoveryFromAutomaticUpgrade,
+  ],
   ...FAULTS.map(
-    (fault) => [`${fault.name}: the node is back by itself as it was, and says why`, () => comesBack(fault)] as const,
+    (fault) =>
+      [`${fault.name}: the node rolls back unattended and reports why`, () => expectRecoveryFrom(fault)] as const,
   ),
 ] as const;
 
-/** Each has a node of its own. */
-const APART = [
-  ["power goes at 60 seeded moments: the node is whole on one release or the other", cutAnywhere],
+/** Each of these cases uses its own node. */
+const STANDALONE_CASES = [
+  [
+    "after a power loss at each of 60 seeded points, the node is intact on one of the two releases",
+    expectRecoveryFromPowerLoss,
+  ],
   [
     "a mirrored system takes the next minor version of k0s after a backup, and its second disk boots it alone",
     () => mirroredToNextMinor(directory),
@@ -198,6 +210,6 @@ const APART = [
 describe("one node", () => {
   beforeAll(bringIntoService, SLOW_MS);
   afterAll(node.close);
-  for (const [name, carryOut] of CASES) test(name, carryOut, 2 * SLOW_MS);
+  for (const [name, runCase] of CASES) test(name, runCase, 2 * SLOW_MS);
 });
-for (const [name, carryOut] of APART) test(name, carryOut, (BOOTS === "one" ? 2 : 30) * SLOW_MS);
+for (const [name, runCase] of STANDALONE_CASES) test(name, runCase, (BOOTS === "one" ? 2 : 30) * SLOW_MS);

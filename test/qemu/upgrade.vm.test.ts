@@ -1,7 +1,7 @@
 // budget: 2400 s
 /**
- * From this tree to a release that renders otherwise and has one more migration, all that is refused, and back by a rollback.
- * One machine, three boots; each test goes on with what the one before left.
+ * Tests an upgrade from this tree to a release with a different renderer and one more migration, the refused upgrades,
+ * and a rollback. One VM boots three times; each test continues from the previous one.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -26,34 +26,37 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Figures for docs/benchmarks.md; no test depends on them. */
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+/** Prints timings for docs/benchmarks.md. No test depends on them. */
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 let before: object = {};
 let oldSysctls = "";
 
 const RECEIVED = "cat /sys/class/net/e*/statistics/rx_bytes";
 
-/** By the machine's own clock, from its journal: when a unit last stopped in the boot before, and when it first ran in this one. */
+/**
+ * Returns a unit's downtime by the node's own journal: from its last stop in the previous boot to its first start in
+ * this one.
+ */
 async function secondsWithout(unit: string): Promise<number> {
-  const at = (boot: number, says: string, end: string) =>
-    run(`journalctl -b ${boot} -o short-unix -u ${unit} | grep ': ${says} ' | ${end} -n 1 | cut -d' ' -f1`);
+  const at = (boot: number, message: string, end: string) =>
+    run(`journalctl -b ${boot} -o short-unix -u ${unit} | grep ': ${message} ' | ${end} -n 1 | cut -d' ' -f1`);
   return Math.round(Number(await at(0, "Started", "head")) - Number(await at(-1, "Stopping", "tail")));
 }
 
-test("staging moves at most a quarter of the bundle, and changes nothing of what runs", async () => {
+test("staging transfers at most a quarter of the bundle, and leaves the running system unchanged", async () => {
   await start();
   before = await belongings();
   oldSysctls = await run(`cat ${SYSCTLS}`);
-  const [received, beganMs] = [Number(await run(RECEIVED)), performance.now()];
+  const [received, startedMs] = [Number(await run(RECEIVED)), performance.now()];
   const staged = await cctl("upgrade", next.path, "--stage-only", "--yes");
-  const seconds = Math.round((performance.now() - beganMs) / 1000);
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
   expect(staged.exitCode, await told(staged)).toBe(0);
-  const [moved, size] = [Number(await run(RECEIVED)) - received, statSync(next.path).size];
-  say(
-    `${staged.stdout}${staged.stderr}staged in ${seconds} s; the card received ${moved} bytes for a bundle of ${size}`,
+  const [transferredBytes, size] = [Number(await run(RECEIVED)) - received, statSync(next.path).size];
+  print(
+    `${staged.stdout}${staged.stderr}staged in ${seconds} s; the card received ${transferredBytes} bytes for a bundle of ${size}`,
   );
-  expect(moved).toBeLessThan(size / 4);
+  expect(transferredBytes).toBeLessThan(size / 4);
   expect(await status()).toMatchObject({
     running: { version: "0.1.0-dev" },
     target: { version: "0.2.0-dev", digest: next.release.digest, state: "staged" },
@@ -61,13 +64,13 @@ test("staging moves at most a quarter of the bundle, and changes nothing of what
   expect(await run("corium bootstate get-primary")).toBe("A");
 });
 
-test("the next release is marked good with everything as before, and renders its change once", async () => {
-  const beganMs = performance.now();
+test("the next release is marked good with all state preserved, and renders its change once", async () => {
+  const startedMs = performance.now();
   const upgraded = await cctl("upgrade", next.path, "--yes");
-  const seconds = Math.round((performance.now() - beganMs) / 1000);
+  const seconds = Math.round((performance.now() - startedMs) / 1000);
   expect(upgraded.exitCode, await told(upgraded)).toBe(0);
   const [api, k0s] = [await secondsWithout("corium-apid"), await secondsWithout("k0scontroller")];
-  say(`${upgraded.stdout}${upgraded.stderr}good after ${seconds} s; ${api} s without the API, ${k0s} s without k0s`);
+  print(`${upgraded.stdout}${upgraded.stderr}good after ${seconds} s; ${api} s without the API, ${k0s} s without k0s`);
   expect(await belongings()).toEqual(before);
   const now = await status();
   expect(now).toMatchObject({
@@ -83,12 +86,12 @@ test("the next release is marked good with everything as before, and renders its
 });
 
 const later: Release = { ...next.release, version: "0.3.0-dev", digest: "3".repeat(64) };
-const hollow = (name: string, more: Partial<Release> = {}) =>
-  hollowBundle(join(directory, name), { release: { ...later, ...more } });
+const buildStub = (name: string, overrides: Partial<Release> = {}) =>
+  hollowBundle(join(directory, name), { release: { ...later, ...overrides } });
 
-async function spoiled(name: string, spoil: (bytes: Buffer) => Buffer): Promise<string> {
-  const path = await hollow(name);
-  writeFileSync(path, spoil(readFileSync(path)));
+async function buildCorruptStub(name: string, corrupt: (bytes: Buffer) => Buffer): Promise<string> {
+  const path = await buildStub(name);
+  writeFileSync(path, corrupt(readFileSync(path)));
   return path;
 }
 
@@ -99,24 +102,28 @@ function withoutOverlays(): Promise<string> {
 }
 
 const REFUSED: readonly (readonly [string, () => Promise<string>, RegExp])[] = [
-  ["unsigned", () => spoiled("unsigned", (bytes) => bytes.fill(0, bytes.length - 8)), /has no signature/],
+  ["unsigned", () => buildCorruptStub("unsigned", (bytes) => bytes.fill(0, bytes.length - 8)), /has no signature/],
   [
     "signed by another key",
     () => hollowBundle(join(directory, "stranger"), { release: later }, developmentSigner(join(directory, "key"))),
     /not signed with a key that this node trusts/,
   ],
-  ["truncated", () => spoiled("truncated", (bytes) => bytes.subarray(0, 20_000)), /is cut off/],
+  ["truncated", () => buildCorruptStub("truncated", (bytes) => bytes.subarray(0, 20_000)), /is cut off/],
   [
     "changed in one bit",
-    () => spoiled("bit", (bytes) => bytes.fill((bytes[9000] ?? 0) ^ 1, 9000, 9001)),
+    () => buildCorruptStub("bit", (bytes) => bytes.fill((bytes[9000] ?? 0) ^ 1, 9000, 9001)),
     /changed after/,
   ],
-  ["for another architecture", () => hollow("arm", { architecture: "arm64" }), /is for arm64/],
-  ["older", () => hollow("older", { version: "0.1.5" }), /0\.1\.5 is older than 0\.2\.0-dev/],
-  ["from too old a release", () => hollow("far", { minFrom: "0.2.5" }), /upgrades from 0\.2\.5 on/],
-  ["two minors of k0s ahead", () => hollow("leap", { k0sVersion: "v1.38.0+k0s.0" }), /more than one minor/],
-  ["a minor of k0s below", () => hollow("below", { k0sVersion: "v1.35.8+k0s.1" }), /can't be trusted with a datastore/],
-  ["too large for the slot", () => hollow("large", { rootBytes: 2 * 1024 ** 3 }), /needs 2 GiB of a root partition/],
+  ["for another architecture", () => buildStub("arm", { architecture: "arm64" }), /is for arm64/],
+  ["older", () => buildStub("older", { version: "0.1.5" }), /0\.1\.5 is older than 0\.2\.0-dev/],
+  ["from too old a release", () => buildStub("far", { minFrom: "0.2.5" }), /upgrades from 0\.2\.5 on/],
+  ["two minors of k0s ahead", () => buildStub("leap", { k0sVersion: "v1.38.0+k0s.0" }), /more than one minor/],
+  [
+    "a minor of k0s below",
+    () => buildStub("below", { k0sVersion: "v1.35.8+k0s.1" }),
+    /can't be trusted with a datastore/,
+  ],
+  ["too large for the slot", () => buildStub("large", { rootBytes: 2 * 1024 ** 3 }), /needs 2 GiB of a root partition/],
   ["whose schema refuses the document", withoutOverlays, /wireguard \(line 10\): it knows no such field/],
 ];
 
@@ -127,20 +134,20 @@ const slotWrites = () =>
 const slotBytes = () => run(`md5sum ${SLOT}`);
 let slot = "";
 
-async function expectRefused(path: string, says: RegExp): Promise<void> {
+async function expectRefused(path: string, message: RegExp): Promise<void> {
   slot ||= await slotBytes();
   const written = await slotWrites();
   const refused = await cctl("upgrade", path, "--yes");
-  expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringMatching(says)]);
+  expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringMatching(message)]);
   expect(await slotWrites()).toBe(written);
 }
 
-test.each(REFUSED)("a bundle is refused and no sector written: %s", async (_, make, says) =>
-  expectRefused(await make(), says),
+test.each(REFUSED)("a bundle is refused and no sector written: %s", async (_, buildBundle, message) =>
+  expectRefused(await buildBundle(), message),
 );
 
 test("a bundle is refused while /var is full, and while a change waits to be confirmed", async () => {
-  const path = await hollow("fine");
+  const path = await buildStub("fine");
   await run("fallocate -l $(($(df -B1 --output=avail /var | tail -n 1) - 200000000)) /var/filler");
   await expectRefused(path, /\/var has .* free/);
   await run("rm /var/filler");
@@ -161,19 +168,19 @@ test("a bundle is refused while a disk is being replaced", async () => {
     SLOW_MS,
   );
   await node.until("the replacement", async () => (await node.operations())[0]?.kind.includes("replace"));
-  await expectRefused(await hollow("meanwhile"), /replace\S*\) is running/);
+  await expectRefused(await buildStub("meanwhile"), /replace\S*\) is running/);
   await run(`echo 200000 >${speed}_max; echo 200000 >${speed}_min`);
   await replacing;
 });
 
-test("after all refusals the slot has the bytes that it had", async () => {
+test("the slot is unchanged after all refusals", async () => {
   expect(await slotBytes()).toBe(slot);
 });
 
-test("a rollback ends on the previous release with its files, and the one that was left is not taken again unasked", async () => {
+test("a rollback restores the previous release and its files, and upgrading again needs --retry-failed", async () => {
   await node.operator.must(["backup", "node1", "--file", "newer.age"], SLOW_MS);
-  const back = await cctl("rollback", "--yes");
-  expect(back.exitCode, await told(back)).toBe(0);
+  const rollback = await cctl("rollback", "--yes");
+  expect(rollback.exitCode, await told(rollback)).toBe(0);
   expect(await belongings()).toEqual(before);
   expect(await run(`cat ${SYSCTLS}`)).toBe(oldSysctls);
   expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [{ version: "0.2.0-dev" }] });

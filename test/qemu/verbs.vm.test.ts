@@ -1,5 +1,8 @@
 // budget: 2400 s
-/** One node whose first document cuts it off, and then the verbs that change its peers, key, names, add-ons and owners in service. */
+/**
+ * Tests a node whose first document breaks its network, and then the commands that change its peers, key, names,
+ * add-ons and operators in service.
+ */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { publicKeyOf } from "../../wireguard/key.ts";
 import { HELLO_ADDON } from "./harness/documents.ts";
@@ -23,7 +26,7 @@ const change = (...argv: readonly string[]): Promise<string> => node.operator.mu
 const applyArgv = (text: string): readonly string[] => ["apply", "node1", "--file", node.file("node.yaml", text)];
 const ping = (namespace: string, seconds = 60): string => `ip netns exec ${namespace} ping -c 1 -w ${seconds} ${HUB}`;
 
-test("links that cut off a first boot are taken back, and a corrected document brings the node into service", async () => {
+test("links that break the network on first boot are rolled back, and a corrected document brings the node into service", async () => {
   await node.claim();
   await node.operator.cctl([...applyArgv(documentWith([OLD]) + HELLO_ADDON + WRONG_GATEWAY), "--yes"], 2 * SLOW_MS);
   await node.console.expect(/event: .* were taken back/, 2 * SLOW_MS);
@@ -55,7 +58,7 @@ test("the API server's certificate gains a name", async () => {
   expect(await run(names)).toContain("DNS:k8s.example.net");
 });
 
-test("an add-on is removed and leaves the document, in the apply that gives the overlay another key", async () => {
+test("an add-on is removed and leaves the document, in the same apply that changes the overlay's key", async () => {
   await change("addon", "remove", "node1", "hello");
   expect(await run("k0s kubectl get charts -n kube-system -o json")).not.toContain("hello");
   const next = `${documentWith([OLD], NEW_HUB_KEY)}cluster: { subjectAltNames: [k8s.example.net] }\n`;
@@ -74,7 +77,7 @@ test("an SSH key is added and revoked", async () => {
   await run("! systemctl is-active corium-ssh");
 });
 
-test("a colleague is shut out, also of the stream that he reads, and then the node gets another CA", async () => {
+test("a revoked colleague loses access, including an open event stream, and the node's CA is then rotated", async () => {
   const { operator } = node;
   const statusFor = async (store: string): Promise<number> =>
     (await operator.cctl(["status", "node1", "--dir", store], SLOW_MS)).exitCode;

@@ -1,8 +1,8 @@
 // budget: 2400 s
 /**
- * Power cuts of disks with a volatile cache. What an installation from the medium, and the first boot after it, sent to
- * the disks was logged write by write; each cut is a flush and a random subset of the writes after it. What the next boot
- * would find is checked offline, hundreds of times; one is booted (ten in power-cuts.vm.test.ts).
+ * Tests power loss on disks with a volatile cache. Every disk write of an installation and of the first boot is logged.
+ * Each power-loss point keeps the writes up to a flush and a random subset of the later ones. Hundreds of points are
+ * checked without a VM, and one is booted (ten more in power-cuts.vm.test.ts).
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync } from "node:fs";
@@ -31,9 +31,9 @@ afterAll(() => {
 
 const { log: path, bystanderLog, sizeBytes } = await installationLog(image);
 const installLog = readWriteLog(path);
-const whole = new ReplayedImage(installLog);
-whole.finish();
-const finished = finishedDisk(whole.view(0, sizeBytes));
+const finalImage = new ReplayedImage(installLog);
+finalImage.finish();
+const finished = finishedDisk(finalImage.view(0, sizeBytes));
 const installCuts = chooseCuts(installLog, { count: CUTS, seed: SEED, isCritical: isTableWrite(sizeBytes) });
 const checkInstall = async (ignoredFlushes = 0, limit = 4) => {
   const replayed = new ReplayedImage(installLog);
@@ -47,25 +47,25 @@ const checkInstall = async (ignoredFlushes = 0, limit = 4) => {
 };
 
 describe("an installation", () => {
-  test("cut anywhere, the disk is blank, gone on with as what it was begun as, or installed as a whole", async () => {
+  test("leaves the disk blank, resumable as the same installation, or fully installed after any power loss", async () => {
     const results = await checkInstall();
     expect(results.filter(({ problems }) => problems.length > 0)).toEqual([]);
     const found = results.map((each) => each.found);
     expect(new Set(found)).toEqual(new Set(["blank", "begun", "installed"]));
     expect(found.length).toBeGreaterThan(CUTS);
-    // The installation restarted the machine: what it had reported was durable.
+    // The installer rebooted the machine, so everything it reported as done must be durable.
     expect(found.at(-1)).toBe("installed");
   }, 800_000);
 
-  test("the check can fail: a disk that ignored its last flushes is found out", async () => {
+  test("fails the check on a disk that ignores its last flushes, which shows that the check works", async () => {
     const results = await checkInstall(12, 1);
     expect(results.filter(({ problems }) => problems.length > 0).length).toBeGreaterThan(0);
   }, 800_000);
 
-  test("no other disk was written", () =>
+  test("writes to no other disk", () =>
     expect(statSync(bystanderLog).size === 0 || readWriteLog(bystanderLog).entries.length === 0).toBe(true));
 
-  test("cut where the boot environment has a name and no content, it is installed by the next boot, without a second consent", async () => {
+  test("resumes without new consent after a power loss that leaves the boot environment file empty", async () => {
     const replayed = new ReplayedImage(installLog);
     const cut = installCuts.find((each) => {
       if (each.at < installLog.entries.length / 2) return false;
@@ -73,7 +73,7 @@ describe("an installation", () => {
       const environment = environmentOf(replayed.view(0, sizeBytes), finished, join(directory, "cut"));
       return environment !== undefined && !isForGrub(environment);
     });
-    // In another installation's log no cut may hit that moment: then one late in it.
+    // Logs vary between installations, so no point may hit that moment. A late point is used in that case.
     const chosen = cut ?? installCuts.find(({ at }) => at > installLog.entries.length * 0.6);
     if (chosen === undefined) throw new Error("no cut");
     process.stdout.write(
@@ -84,7 +84,7 @@ describe("an installation", () => {
 });
 
 describe("the storage of a first boot", () => {
-  test("cut anywhere, the next boot goes on under the same UUIDs and refuses nothing; the control is found out", async () => {
+  test("resumes with the same UUIDs after any power loss, and fails the check if flushes are ignored", async () => {
     const logged = await loggedFirstBoot(image, directory);
     const log = readWriteLog(logged.log);
     const bystander = logged.disks.at(-1);

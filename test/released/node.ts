@@ -1,4 +1,4 @@
-/** A node that an earlier release installed, switched on with this one: k0s has not started yet. */
+/** Recreates a node that an earlier release installed, as it is when this release boots and before k0s has started. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ type StoredFile = { readonly mode: string; readonly content: string } | { readon
 
 const read = (name: string): Buffer => readFileSync(join(import.meta.dir, "testdata", name));
 
-/** By path. */
+/** Returns the files that an earlier release wrote on the named node, as pairs of path and file. */
 export const releasedFiles = (name: string): readonly (readonly [string, StoredFile])[] =>
   Object.entries(JSON.parse(read(`${name}.json`).toString()) as Readonly<Record<string, StoredFile>>);
 
@@ -27,11 +27,11 @@ export interface ReleasedNode {
 }
 
 export function switchOn(name: string): ReleasedNode {
-  const folder = mkdtempSync(join(tmpdir(), "corium-released-"));
-  const real = { database: join(folder, "corium.db"), marker: join(folder, "bootstrapped") };
-  writeFileSync(real.database, releasedDatabase(name));
-  writeFileSync(real.marker, "");
-  const opened = openState(real);
+  const directory = mkdtempSync(join(tmpdir(), "corium-released-"));
+  const statePaths = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };
+  writeFileSync(statePaths.database, releasedDatabase(name));
+  writeFileSync(statePaths.marker, "");
+  const opened = openState(statePaths);
   if (!opened.ok) throw new Error(opened.error.message);
   const state = opened.value;
   const fake = fakeHost({ programs: { k0s: fakeK0s({ slowness: 0 }).program } });
@@ -41,7 +41,7 @@ export function switchOn(name: string): ReleasedNode {
   }
   fake.sync();
   fake.boot();
-  for (const path of fake.paths("/etc/systemd/system/").filter((one) => one.includes(".target.wants/"))) {
+  for (const path of fake.paths("/etc/systemd/system/").filter((candidate) => candidate.includes(".target.wants/"))) {
     fake.unitTable.set(path.slice(path.lastIndexOf("/") + 1), {
       activeState: "inactive",
       subState: "dead",
@@ -66,7 +66,7 @@ export function switchOn(name: string): ReleasedNode {
     gate,
     close: () => {
       state.close();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     },
   };
 }

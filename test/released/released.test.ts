@@ -1,4 +1,4 @@
-/** Nodes that an earlier release installed (README.md), at the first start of this one. */
+/** Tests the first start of this release on nodes that an earlier release installed (README.md). */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parse } from "yaml";
 import { clusterDigest } from "../../apply/cluster-content.ts";
@@ -12,7 +12,7 @@ import { type ConfigStatus, configReader } from "../../supervisor/status/config-
 import { recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
 import { type ReleasedNode, switchOn } from "./node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const CONFIG = "/etc/k0s/k0s.yaml";
@@ -28,19 +28,23 @@ function open(name: string): ReleasedNode {
   return node;
 }
 
-/** As `corium serve` does it, up to the start of k0s. */
+/** Runs the startup steps of `corium serve` that precede the start of k0s. */
 async function start({ gate }: ReleasedNode): Promise<unknown> {
-  const cut = { ...gate, paths: gate.paths as Parameters<typeof recoverCutApplies>[0]["paths"], say: () => undefined };
-  await recoverCutApplies(cut, new AbortController().signal);
+  const recoveryDependencies = {
+    ...gate,
+    paths: gate.paths as Parameters<typeof recoverCutApplies>[0]["paths"],
+    say: () => undefined,
+  };
+  await recoverCutApplies(recoveryDependencies, new AbortController().signal);
   return rerender(gate);
 }
 
 const unitOf = (name: string): string => (name === "worker" ? "k0sworker.service" : "k0scontroller.service");
 
-async function differences(node: ReleasedNode): Promise<ConfigStatus> {
+async function readConfigStatus(node: ReleasedNode): Promise<ConfigStatus> {
   const baseline = node.state.baseline.get();
-  const look = configReader({ host: node.fake, paths: { config: "/etc/corium/config.yaml" }, state: node.state });
-  return look({
+  const readStatus = configReader({ host: node.fake, paths: { config: "/etc/corium/config.yaml" }, state: node.state });
+  return readStatus({
     hostname: baseline?.hostname ?? "",
     k0sVersion: "v1.36.3+k0s.2",
     addresses: Object.values(baseline?.addresses ?? {}),
@@ -58,7 +62,7 @@ interface Config {
 }
 const configOf = ({ fake }: ReleasedNode): Config => parse(fake.text(CONFIG) ?? "") as Config;
 
-/** Helm gets the version out of quotes of its own. */
+/** The version has an extra layer of quotes for Helm, so it is parsed again. */
 const addonsOf = (node: ReleasedNode): unknown =>
   configOf(node).spec.extensions?.helm.charts.map(({ name, chartname, namespace, version = "", values = "" }) => ({
     name,
@@ -69,19 +73,19 @@ const addonsOf = (node: ReleasedNode): unknown =>
   }));
 
 describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
-  test("is rendered anew once, before k0s starts, and is in sync then", async () => {
+  test("is re-rendered once before k0s starts, and is then in sync", async () => {
     const node = open(name);
     const files = node.fake.paths("/etc").filter((path) => node.fake.node(path)?.kind === "file");
     const before = new Map(files.map((path) => [path, node.fake.text(path)]));
     expect(await start(node)).toBe("succeeded");
     const changed = files.filter((path) => node.fake.text(path) !== before.get(path));
     const unit = `/etc/systemd/system/${unitOf(name)}`;
-    // A worker has no k0s.yaml, and its k0s is started as it was.
+    // A worker has no k0s.yaml, and its k0s unit does not change.
     expect(changed).toEqual(name === "worker" ? [] : [CONFIG, ...(name === "founder" ? [TIMER_SERVICE] : []), unit]);
     expect(node.fake.paths("/var/lib/corium/by-hand")).toEqual([]);
     expect(node.state.baseline.get()?.renderVersion).toBe(RENDER_VERSION);
     for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
-    expect(await differences(node)).toEqual({ state: "in-sync", reasons: [] });
+    expect(await readConfigStatus(node)).toEqual({ state: "in-sync", reasons: [] });
 
     node.fake.boot();
     await node.fake.systemd.stop(unitOf(name));
@@ -102,7 +106,7 @@ describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
   });
 });
 
-test.each(["founder", "joined", "alone"])("%s has the add-ons and the storage that it had", async (name) => {
+test.each(["founder", "joined", "alone"])("%s keeps its add-ons and storage", async (name) => {
   const node = open(name);
   const seen = (): object => ({ addons: addonsOf(node), storage: configOf(node).spec.storage });
   const before = seen();
@@ -113,14 +117,19 @@ test.each(["founder", "joined", "alone"])("%s has the add-ons and the storage th
   expect(seen()).toEqual(before);
 });
 
-test("an apply of the earlier release that power cut in the middle is taken back first, and then it is rendered anew", async () => {
+test("rolls back an earlier release's interrupted apply before re-rendering", async () => {
   const [node, other] = [open("founder"), open("founder")];
   const { files } = node.fake;
-  const begun = node.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "0.1.0", atMs: 2 });
-  if (!begun.ok) throw new Error("busy");
+  const started = node.state.operations.begin({
+    kind: "apply",
+    requester: { kind: "local" },
+    version: "0.1.0",
+    atMs: 2,
+  });
+  if (!started.ok) throw new Error("busy");
   const snapshot = await takeSnapshot(node.fake, {
     stateDir: "/var/lib/corium",
-    operation: begun.value.id,
+    operation: started.value.id,
     plan: {
       files: [CONFIG, "/var/lib/k0s/manifests/late/a.yaml"].map((path) => {
         const file = { path, mode: 0o600, content: "half" };
@@ -134,7 +143,7 @@ test("an apply of the earlier release that power cut in the middle is taken back
   await files.write(CONFIG, "half", { mode: 0o600 });
   node.fake.boot();
   await node.fake.systemd.stop(unitOf("founder"));
-  // The process that began it is gone.
+  // Marks the operation as abandoned, because the process that started it is gone.
   const operations = {
     ...node.state.operations,
     abandoned: () => node.state.operations.list().filter(({ phase }) => phase === "running"),
@@ -150,44 +159,49 @@ test("an apply of the earlier release that power cut in the middle is taken back
   ]);
 });
 
-test("k0s still runs as the earlier release started it: that was taken for somebody's change of its unit", async () => {
+test("reports a changed renderer, not drift, while k0s still runs as the earlier release started it", async () => {
   const node = open("founder");
   for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
   expect(await start(node)).toBeUndefined();
-  const { state, reasons } = await differences(node);
+  const { state, reasons } = await readConfigStatus(node);
   expect([state, reasons.map(({ code }) => code)]).toEqual(["pending", ["renderer-changed"]]);
   expect(reasons[0]?.message).toContain(
     `writes ${CONFIG}, ${TIMER_SERVICE}, /etc/systemd/system/k0scontroller.service otherwise`,
   );
 });
 
-test("after a rollback the earlier release applied a change in its own words: they stayed for good, and nobody said so", async () => {
+test("re-renders files that the earlier release wrote after a rollback, and keeps hand edits", async () => {
   const node = open("founder");
   const old = node.fake.text(CONFIG) ?? "";
   await start(node);
-  const wanted = node.fake.text(CONFIG);
+  const expected = node.fake.text(CONFIG);
   const unit = "/etc/systemd/system/k0scontroller.service";
-  const own = (node.fake.text(unit) ?? "").replace(" --disable-components=update-prober", "");
-  await node.fake.files.write(unit, own, { mode: 0o644 });
-  // What that release does, whose version is another one.
-  const begun = node.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "0.1.0", atMs: 2 });
-  if (!begun.ok) throw new Error("busy");
+  const editedUnit = (node.fake.text(unit) ?? "").replace(" --disable-components=update-prober", "");
+  await node.fake.files.write(unit, editedUnit, { mode: 0o644 });
+  // Simulates an apply by the earlier release, which records a different version.
+  const started = node.state.operations.begin({
+    kind: "apply",
+    requester: { kind: "local" },
+    version: "0.1.0",
+    atMs: 2,
+  });
+  if (!started.ok) throw new Error("busy");
   const baseline = node.state.baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
   await node.fake.files.write(CONFIG, old, { mode: 0o600 });
   node.state.baseline.set({ ...baseline, rendered: { ...baseline.rendered, [CONFIG]: sha256Of(old) } });
-  node.state.operations.end(begun.value.id, { phase: "succeeded" }, 3);
+  node.state.operations.end(started.value.id, { phase: "succeeded" }, 3);
 
   expect(await start(node)).toBe("succeeded");
-  expect(node.fake.text(CONFIG)).toBe(wanted ?? "");
-  // Neither release had changed it: what is other in it is somebody's own.
-  expect(node.fake.text(unit)).toBe(own);
+  expect(node.fake.text(CONFIG)).toBe(expected ?? "");
+  // Neither release changed the unit, so the difference is a hand edit and is kept.
+  expect(node.fake.text(unit)).toBe(editedUnit);
   expect(await start(node)).toBeUndefined();
 });
 
-test("while controllers were upgraded one by one, status said that they differ in what they say of the cluster", async () => {
+test("computes the same cluster digest as the earlier release, so controllers agree during a rolling upgrade", async () => {
   const { document } = parseDocument(open("founder").fake.text("/etc/corium/config.yaml") ?? "", { nowMs: ANY_TIME });
   if (document === undefined) throw new Error("no document");
-  // The digest that the program of that release made.
+  // The digest that the earlier release computed.
   expect(clusterDigest(document, "k")).toBe("389122df677792b3c13471ac717f18ae6bccf93f3cb4081f182bc8ec00e6eba6");
 });

@@ -1,4 +1,4 @@
-/** An add-on and the hand-over of the CNI reach all controllers or none, and last whichever controller leads. */
+/** Test cases: an add-on and the CNI handover reach all controllers or none, and persist whichever controller leads. */
 import { expect } from "bun:test";
 import { HANDED_OVER_FOLDER, helloAddonFrom, STACK_FOLDER } from "../../qemu/harness/documents.ts";
 import { eventually } from "../harness/eventually.ts";

@@ -1,4 +1,4 @@
-/** Everyday cctl commands that go through a controller. */
+/** Test cases for everyday cctl commands that go through a controller. */
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,7 @@
-/** The cluster that the cases in this directory share: three controllers with a virtual IP, a worker, and a CNI of its own. */
+/**
+ * The cluster that the test cases in this directory share: three controllers with a virtual IP, a worker, and a custom
+ * CNI.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../../api/wire.ts";
@@ -14,7 +17,7 @@ import { type Lab, openLab } from "../../../sandbox/container/lab.ts";
 import { addressOf } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
-/** A node's name holds the last part of its address. */
+/** The role of each node. The number in a node's name is the last octet of its address. */
 export const ROLES = { n11: "controller+worker", n12: "controller+worker", n13: "controller", n14: "worker" } as const;
 export type NodeName = keyof typeof ROLES;
 export const CONTROLLERS: readonly NodeName[] = ["n11", "n12", "n13"];
@@ -114,7 +117,10 @@ export const statusOf = ({ operator }: Fleet, name: NodeName): Promise<NodeAnswe
 export const waitForApi = (controller: ContainerNode): Promise<string> =>
   eventually(`the API server of ${controller.name}`, () => controller.kubectl(["get", "--raw", "/readyz"]));
 
-/** A controller is in service as soon as Corium runs, but k0s responds only once it is back in etcd. */
+/**
+ * Starts a controller and waits for its Kubernetes API. A controller is in service as soon as Corium runs, but k0s
+ * responds only once it has rejoined etcd.
+ */
 export async function powerOn({ operator }: Fleet, controller: ContainerNode): Promise<void> {
   await controller.start();
   await operator.waitInService(controller.name, IN_SERVICE_MS);
@@ -138,5 +144,8 @@ export async function listEtcdMembers(controller: ContainerNode): Promise<unknow
 export const etcdMembersOf = (names: readonly NodeName[]): Readonly<Record<string, string>> =>
   Object.fromEntries(names.map((name) => [name, `https://${addressOf(numberOf(name))}:2380`]));
 
-/** Prints only `corium` on a machine that k0s has not been set up on. The harness itself may have put an image bundle there. */
+/**
+ * This script prints only `corium` on a machine where k0s was never set up. It ignores the image bundle, which the
+ * harness may have put there.
+ */
 export const LIST_SETUP = "ls -A /etc/k0s; ls -A -I images /var/lib/k0s; hostname";

@@ -1,4 +1,4 @@
-/** Two controllers and a worker form a cluster, and a third controller joins it while it loses power. */
+/** Test cases: two controllers and a worker form a cluster, and a third controller joins despite losing power. */
 import { expect } from "bun:test";
 import { cutMoments } from "../../qemu/harness/cut-moments.ts";
 import { IN_SERVICE_MS, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
@@ -36,11 +36,11 @@ const MILESTONES = [
   "k0s kubectl get --raw /readyz",
 ];
 /**
- * One cut falls into Corium's provisioning and one into k0s's join. CORIUM_ALL_CUTS=1 cuts at every milestone, which includes the
- * one that leaves a stuck member in etcd and takes minutes to recover from.
+ * By default, power is cut once during Corium's provisioning and once during the k0s join. CORIUM_ALL_CUTS=1 cuts it at
+ * every milestone, including one that leaves a stuck etcd member and takes minutes to recover from.
  */
 const DEFAULT_CUTS = new Set([2, 7]);
-const LONGEST_CUT_DELAY_MS = 200;
+const MAX_CUT_DELAY_MS = 200;
 
 export async function joinersWaitForTokens(fleet: Fleet): Promise<void> {
   const enroll = (name: NodeName) =>
@@ -70,7 +70,10 @@ async function cutDuringJoin(node: ContainerNode, milestone: string, delayMs: nu
   await node.start();
 }
 
-/** A cut can leave a member in etcd that never started. This follows the advice that the status then gives. */
+/**
+ * A power loss can leave an etcd member that never started. This runs `cctl free-member` whenever the status advises
+ * it.
+ */
 async function whileFreeingStuckMembers(fleet: Fleet, work: () => Promise<void>): Promise<void> {
   const working = work();
   const isDone = (): Promise<boolean> => Promise.race([working.then(() => true), Bun.sleep(20_000).then(() => false)]);
@@ -85,7 +88,7 @@ export async function thirdControllerJoins(fleet: Fleet): Promise<void> {
     await fleet.publishToken("n13", ROLES.n13);
     const third = await fleet.enroll("n13", 13, fleet.documentOf("n13"));
     for (const { number, chance } of cuts)
-      await cutDuringJoin(third, MILESTONES[number] ?? "", chance * LONGEST_CUT_DELAY_MS);
+      await cutDuringJoin(third, MILESTONES[number] ?? "", chance * MAX_CUT_DELAY_MS);
     await fleet.operator.waitInService("n13", IN_SERVICE_MS);
     await waitForApi(third);
   };

@@ -1,4 +1,7 @@
-/** A running cluster is not founded again, admits nobody under a member's name, and lets a controller leave. */
+/**
+ * Test cases: an existing cluster is not created again, refuses a node with a member's name, and lets a controller
+ * leave.
+ */
 import { expect } from "bun:test";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
@@ -17,12 +20,12 @@ import {
 } from "./fleet.ts";
 import { waitForStableHolder } from "./virtual-ip.ts";
 
-const REFUSAL_MS = 180_000;
+const REFUSAL_TIMEOUT_MS = 180_000;
 
 async function expectRefusedBeforeAnyChange(fleet: Fleet, number: number, document: string, message: RegExp) {
   const machine = await fleet.enroll(`twin${number}`, number, document);
   try {
-    await machine.console.expect(message, REFUSAL_MS);
+    await machine.console.expect(message, REFUSAL_TIMEOUT_MS);
     expect(await machine.shell.must(LIST_SETUP)).toBe("corium");
   } finally {
     await fleet.lab.destroy(machine);
@@ -44,7 +47,7 @@ export async function takenNamesAreRefused(fleet: Fleet): Promise<void> {
 
 export async function reinstalledFounderIsRefused(fleet: Fleet): Promise<void> {
   const founder = fleet.node("n11");
-  // cctl knows one machine at each address, so its store is put back afterwards.
+  // cctl records only one machine per address, so its store is restored afterwards.
   const [store, saved] = [join(fleet.operator.directory, "store"), join(fleet.operator.directory, "saved-store")];
   cpSync(store, saved, { recursive: true });
   await founder.cut();

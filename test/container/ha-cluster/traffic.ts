@@ -1,4 +1,4 @@
-/** Traffic that runs while a case changes the cluster. */
+/** Generates network traffic while a test case changes the cluster. */
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { startBackground } from "../../../sandbox/container/process.ts";
 import type { Fleet } from "./fleet.ts";
 
-const CONNECTIONS_AT_REST = 10;
+const BASELINE_CONNECTIONS = 10;
 
 /** Pings from a network namespace on n11 to one on n12, and fails if a packet is lost. */
 export async function whilePodsPing(fleet: Fleet, what: string, work: () => Promise<unknown>): Promise<void> {
@@ -39,11 +39,11 @@ export async function whileClientConnects(fleet: Fleet, what: string, work: () =
     lost: results().slice(start, end).replaceAll("+", "").length,
   });
   try {
-    const began = await firstAcceptedFrom(CONNECTIONS_AT_REST);
+    const began = await firstAcceptedFrom(BASELINE_CONNECTIONS);
     await work();
     // Up to five connections were opened during the work and have no result yet.
     const ended = await firstAcceptedFrom(results().length + 5);
-    const last = await firstAcceptedFrom(ended + CONNECTIONS_AT_REST);
+    const last = await firstAcceptedFrom(ended + BASELINE_CONNECTIONS);
     const counts = { before: count(0, began), during: count(began, ended), after: count(ended, last) };
     process.stdout.write(`${what}, connections to the virtual IP: ${describeCounts(counts)}\n`);
     expect(counts).toMatchObject({ before: { lost: 0 }, after: { lost: 0 } });

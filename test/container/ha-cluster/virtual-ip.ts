@@ -1,4 +1,7 @@
-/** The virtual IP has one holder, moves when that one fails, and stays usable while the VRRP password changes. */
+/**
+ * Test cases: one controller holds the virtual IP, which moves when that controller fails and stays usable while the
+ * VRRP password changes.
+ */
 import { expect } from "bun:test";
 import { until } from "../../../sandbox/until.ts";
 import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
@@ -44,7 +47,8 @@ export async function oneControllerHoldsAddress(fleet: Fleet): Promise<void> {
     await eventually(`${name} to report holder: ${isHolder}`, async () => {
       return (await statusOf(fleet, name)).ha?.holder === isHolder;
     });
-    // The backups hear the holder although they are not in VRRP's group, so its advertisements are unicast.
+    // The backups receive the holder's advertisements without joining VRRP's multicast group, which proves that they
+    // are unicast.
     expect(await shell.must("ip -4 maddress")).not.toContain(VRRP_MULTICAST_GROUP);
   }
 }

@@ -1,4 +1,4 @@
-/** Waits for something in a cluster whose API may be down meanwhile. */
+/** Waits for a condition in a cluster whose API may be temporarily down. */
 import { until } from "../../../sandbox/until.ts";
 
 const LIMIT_MS = 240_000;

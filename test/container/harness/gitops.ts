@@ -1,4 +1,4 @@
-/** Stands in for the CNI and the Argo CD of a site whose document has `HANDOVER_BLOCKS`. */
+/** Fakes the CNI and Argo CD for a site whose document contains `HANDOVER_BLOCKS`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { APPLICATION_KIND, applicationObject } from "../../support/argo-cd.ts";
@@ -8,7 +8,10 @@ import type { ContainerNode } from "../../../sandbox/container/node.ts";
 const PLUGIN = readFileSync(join(import.meta.dir, "./site-cni.sh"), "utf8");
 const CONFIGURATION = JSON.stringify({ cniVersion: "1.0.0", name: "site", plugins: [{ type: "site" }] });
 
-/** Does what the pod of a CNI does when it first starts. Until then the Node is not Ready. */
+/**
+ * Installs the plugin and its configuration, as a CNI's pod does when it first starts. Until then the Node is not
+ * Ready.
+ */
 export async function installCni(node: ContainerNode): Promise<void> {
   await node.shell.must(`set -e; mkdir -p /opt/cni/bin /etc/cni/net.d; cd /opt/cni/bin
 cat >new <<'END'\n${PLUGIN}END

@@ -1,4 +1,4 @@
-/** Lists the objects of a cluster, to compare two moments of it. */
+/** Lists a cluster's objects, so that tests can compare them at two points in time. */
 import { BUILT_IN, fullName, type KubeObject } from "../../qemu/k0s-sim/resources.ts";
 import type { TestK0s } from "../../../sandbox/container/k0s.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";

@@ -1,4 +1,6 @@
-/** A small web server as a workload. Only the real k0s runs it, so its tests need `REAL_PODS`. */
+/**
+ * A small web server that serves as a test workload. Only the real k0s runs it, so its tests declare `NEEDS_REAL_PODS`.
+ */
 import { until } from "../../../sandbox/until.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
@@ -6,9 +8,9 @@ import type { ContainerNode } from "../../../sandbox/container/node.ts";
 export const WORKLOAD_IMAGE = "docker.io/library/busybox:1.37";
 export const REAL_PODS = "a real k0s to run pods";
 
-const PODS_MS = 300_000;
+const POD_TIMEOUT_MS = 300_000;
 
-/** A Deployment and a Service, both called `name`, that answer HTTP on port 80 with that name. */
+/** Renders a Deployment and a Service, both called `name`, that respond with that name on HTTP port 80. */
 export const webServer = (name: string, nodeName?: string): string =>
   JSON.stringify({ apiVersion: "v1", kind: "List", items: webServerObjects(name, { nodeName }) });
 
@@ -36,12 +38,15 @@ export async function fetchPage(controller: ContainerNode, name: string, from = 
   let lastError: unknown;
   const attempt = (): Promise<string | undefined> =>
     controller.kubectl(argv).catch((error: unknown) => void (lastError = error));
-  return await until(`${url} answers`, attempt, { limitMs: PODS_MS, everyMs: 2000 }).catch((error: unknown) => {
+  return await until(`${url} answers`, attempt, { limitMs: POD_TIMEOUT_MS, everyMs: 2000 }).catch((error: unknown) => {
     throw new Error(`${String(error)}\n${String(lastError)}`);
   });
 }
 
-/** A Helm template: the web server `shop`, with the claim `shop-data` bound to a directory on the Node `nodeName`. */
+/**
+ * Renders a Helm template with the web server `shop`, whose claim `shop-data` is bound to a directory on the Node
+ * `nodeName`.
+ */
 export function volumeChart(nodeName: string): string {
   const storage = { accessModes: ["ReadWriteOnce"], storageClassName: "" };
   const onNode = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [nodeName] }] };

@@ -1,4 +1,6 @@
-/** A machine with arrays of every level on sixteen disks of all kinds, and what can be seen of them from outside. */
+/**
+ * A test VM with arrays of every RAID level on sixteen disks of all kinds, and functions to inspect them from outside.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,7 +19,7 @@ export type ArrayAnswer = NodeAnswer["storage"]["arrays"][number];
 
 export const ARRAYS = ["stripe", "mirror", "parity", "double", "tens"] as const;
 
-/** Hang limits: an emulated machine beside others has little of a processor. */
+/** This timeout only catches hangs; an emulated VM gets little CPU time next to others. */
 const LIMIT_MS = 600_000;
 
 export interface ArrayMachine {
@@ -25,24 +27,26 @@ export interface ArrayMachine {
   readonly vm: Vm;
   readonly document: string;
   readonly data: readonly DiskOptions[];
-  /** A disk of no array, until it takes the place of another. */
+  /** An unused disk that can replace a member. */
   readonly fresh: DiskOptions;
-  /** As cctl calls the node. */
+  /** The node's name in cctl. */
   readonly node: string;
-  /** Kernel names follow the order of the disks. A second installation has a system disk of its own. */
+  /**
+   * Starts the VM. Kernel device names follow the order of `disks`. The second installation has its own system disk.
+   */
   start(name: string, disks: readonly DiskOptions[], installation?: "first" | "second"): Promise<Vm>;
-  /** Switched off as by its button. */
+  /** Shuts the VM down with its power button. */
   switchOff(): Promise<void>;
-  /** Claimed with this document, in service, every array whole. */
+  /** Enrolls the node with this document, and waits until it is in service and every array is healthy. */
   enter(document: string): Promise<void>;
-  /** Until the array is as asked; its last state is in the failure. */
-  waitArray(name: string, isSo: (array: ArrayAnswer) => boolean): Promise<ArrayAnswer>;
+  /** Waits until the array satisfies the predicate. The timeout error includes the array's last state. */
+  waitArray(name: string, predicate: (array: ArrayAnswer) => boolean): Promise<ArrayAnswer>;
   events(): Promise<readonly EventRecord[]>;
-  /** The event of this kind that says this. */
-  waitEvent(kind: string, says: RegExp): Promise<EventRecord>;
-  /** Fills each array, and remembers with what. */
+  /** Waits for an event of this kind whose message matches the pattern. */
+  waitEvent(kind: string, pattern: RegExp): Promise<EventRecord>;
+  /** Writes random data to each array and records its checksums. */
   write(): Promise<void>;
-  /** Each is mounted, and holds what was written. */
+  /** Expects each array to be mounted and to hold the data that `write` wrote. */
   expectContent(): Promise<void>;
   dispose(): Promise<void>;
 }
@@ -55,7 +59,7 @@ export const stateOf = (each: ArrayAnswer, serial: string): string | undefined =
 export async function arrayMachine(image: TestImage, operator: Operator): Promise<ArrayMachine> {
   const directory = mkdtempSync(join(tmpdir(), "corium-raid-"));
   const { data, fresh } = makeDisks(directory);
-  // cctl knows a node by its address: the same at each start of one installation.
+  // Each installation keeps its port across starts, because cctl identifies a node by its address.
   const systems = {
     first: { disk: await installedSystem(image, join(directory, "first")), port: await freePort(), node: "node1" },
     second: { disk: await installedSystem(image, join(directory, "second")), port: await freePort(), node: "again" },
@@ -76,10 +80,10 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
        done`,
       LIMIT_MS,
     );
-  const until = async <T>(look: () => Promise<T | undefined>, failure: () => Promise<string>): Promise<T> => {
+  const until = async <T>(probe: () => Promise<T | undefined>, failure: () => Promise<string>): Promise<T> => {
     const deadline = performance.now() + LIMIT_MS;
     for (;;) {
-      const found = await look();
+      const found = await probe();
       if (found !== undefined) return found;
       if (performance.now() > deadline) throw new Error(await failure());
       await Bun.sleep(1000);
@@ -92,7 +96,7 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
     get node() {
       return node;
     },
-    document: documentOf(data),
+    document: renderRaidDocument(data),
     data,
     fresh,
     start: async (name, disks, installation = "first") => {
@@ -119,9 +123,9 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
       await operator.waitInService(node, 3 * LIMIT_MS);
       for (const name of ARRAYS) await machine.waitArray(name, isWhole);
     },
-    waitArray: (name, isSo) =>
+    waitArray: (name, predicate) =>
       until(
-        async () => (await arrays()).find((each) => each.name === name && isSo(each)),
+        async () => (await arrays()).find((each) => each.name === name && predicate(each)),
         async () => `array ${name}: ${JSON.stringify((await arrays()).find((each) => each.name === name))}`,
       ),
     events: async () => {
@@ -129,16 +133,16 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
       const lines = text.split("\n").filter((line) => line.startsWith("{"));
       return lines.map((line) => JSON.parse(line) as EventRecord);
     },
-    waitEvent: (kind, says) =>
+    waitEvent: (kind, pattern) =>
       until(
         async () => {
-          // One answer that is late is no failure: the next one comes.
+          // A single slow response is not a failure; the next poll retries.
           const all = await machine.events().catch(() => []);
-          return all.find((event) => event.kind === kind && says.test(event.message));
+          return all.find((event) => event.kind === kind && pattern.test(event.message));
         },
         async () => {
-          const said = (await machine.events()).map((event) => `${event.kind}: ${event.message}`);
-          return `no event ${kind} ${String(says)}:\n${said.join("\n")}`;
+          const lines = (await machine.events()).map((event) => `${event.kind}: ${event.message}`);
+          return `no event ${kind} ${String(pattern)}:\n${lines.join("\n")}`;
         },
       ),
     write: async () => {
@@ -191,7 +195,7 @@ function makeDisks(directory: string): Pick<ArrayMachine, "data" | "fresh"> {
   };
 }
 
-function documentOf(data: readonly DiskOptions[]): string {
+function renderRaidDocument(data: readonly DiskOptions[]): string {
   const array = (name: string, level: number): string => {
     const own = data.filter(({ serial }) => serial.startsWith(`${name}-`));
     const list = (isSpare: boolean): string =>

@@ -1,4 +1,4 @@
-/** A disk as a cut of an installation left it is booted from the medium again, to the end. */
+/** Boots the installer again on a disk whose installation was interrupted by a power loss, and lets it finish. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { readAt } from "./disk.ts";
@@ -21,8 +21,8 @@ export interface CutBoot {
 }
 
 /**
- * Ends with the machine's restart; the disk then has the same names and UUIDs as without the cut. Where nothing had been
- * written yet there was nothing to go on with: names and places are the same, the UUIDs those of a new installation.
+ * Runs the installer until it reboots, then expects the same partition names and UUIDs as without the power loss. If
+ * nothing had been written yet, there was nothing to resume: names and offsets are the same, but the UUIDs are new.
  */
 export async function bootInstallCut({ image, log, cut, sizeBytes, finished, directory }: CutBoot): Promise<void> {
   const replayed = new ReplayedImage(log);
@@ -37,13 +37,13 @@ export async function bootInstallCut({ image, log, cut, sizeBytes, finished, dir
     await vm.waitExit(120_000);
   });
   const table = readGpt((offset, length) => readAt(path, offset, length), sizeBytes);
-  const seen = (partitions: readonly GptPartition[] | undefined): string =>
+  const serializeTable = (partitions: readonly GptPartition[] | undefined): string =>
     JSON.stringify(found === "blank" ? partitions?.map((each) => ({ ...each, partUuid: "new" })) : partitions);
-  const wanted = finishedDisk(finished.view).partitions;
-  const isWhole = JSON.stringify(table.primary) === JSON.stringify(table.backup);
-  if (!isWhole || seen(table.primary) !== seen(wanted))
+  const expected = finishedDisk(finished.view).partitions;
+  const doTablesMatch = JSON.stringify(table.primary) === JSON.stringify(table.backup);
+  if (!doTablesMatch || serializeTable(table.primary) !== serializeTable(expected))
     throw new Error(
-      `cut at ${cut.at} (${found}): the table is ${JSON.stringify(table)} instead of ${JSON.stringify(wanted)}`,
+      `cut at ${cut.at} (${found}): the table is ${JSON.stringify(table)} instead of ${JSON.stringify(expected)}`,
     );
   rmSync(path);
 }

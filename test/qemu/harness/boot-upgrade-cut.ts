@@ -1,4 +1,4 @@
-/** Disks as a cut of an upgrade left them are booted, and nobody helps the node. */
+/** Boots disks whose upgrade was interrupted by a power loss, and checks that the node recovers unattended. */
 import { expect } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,9 +12,12 @@ import { ReplayedImage } from "./replayed-image.ts";
 import { SYSCTLS, type UpgradedNode, upgradedNode } from "./upgraded-node.ts";
 import { seeded, type WriteLog } from "./write-log.ts";
 
-const AT_A_TIME = 2;
+const CONCURRENT_VMS = 2;
 
-/** `which`: `one`, `distinct` for one of each state, or `all`, which begins with those. */
+/**
+ * Selects which power-loss points to boot. `which` is `one`, `distinct` (one for each disk state) or `all` (the
+ * distinct ones first).
+ */
 export function chooseBoots(cuts: readonly JudgedCut[], which: string, seed: number): readonly JudgedCut[] {
   const random = seeded(seed);
   const oneOf = (some: readonly JudgedCut[]) => some.slice(Math.floor(random() * some.length)).slice(0, 1);
@@ -25,7 +28,9 @@ export function chooseBoots(cuts: readonly JudgedCut[], which: string, seed: num
   throw new Error(`"${which}" is none of one, distinct and all`);
 }
 
-/** What went wrong, for each cut that did not end as it has to. */
+/**
+ * Boots the disks of each power-loss point, and returns a message for each one that did not reach its expected outcome.
+ */
 export async function bootCuts(
   upgrade: LoggedUpgrade,
   log: WriteLog,
@@ -34,43 +39,51 @@ export async function bootCuts(
 ): Promise<readonly string[]> {
   const failures: string[] = [];
   const waiting = Iterator.from(cuts);
-  async function takeThem(): Promise<void> {
+  async function runWorker(): Promise<void> {
     for (const cut of waiting) {
-      const [folder, beganMs] = [mkdtempSync(join(directory, "boot-")), performance.now()];
-      const booted = upgradedNode(await nodeAfter(upgrade, log, cut, folder));
-      const end = await expectEnd(booted, upgrade, cut).then(
+      const [workDirectory, startedMs] = [mkdtempSync(join(directory, "boot-")), performance.now()];
+      const booted = upgradedNode(await openNodeAfterCut(upgrade, log, cut, workDirectory));
+      const end = await expectRecoveryOutcome(booted, upgrade, cut).then(
         () => cut.end,
         async (error: unknown) => {
-          const told = await booted.cctl("status").then(booted.told).catch(String);
-          failures.push(`${cut.name} (${cut.state}): ${String(error)}\n${told}`);
+          const diagnostics = await booted.cctl("status").then(booted.told).catch(String);
+          failures.push(`${cut.name} (${cut.state}): ${String(error)}\n${diagnostics}`);
           return failures.at(-1);
         },
       );
-      process.stdout.write(`booted ${cut.name} in ${Math.round((performance.now() - beganMs) / 1000)} s: ${end}\n`);
+      process.stdout.write(`booted ${cut.name} in ${Math.round((performance.now() - startedMs) / 1000)} s: ${end}\n`);
       await booted.node.close();
-      rmSync(folder, { recursive: true });
+      rmSync(workDirectory, { recursive: true });
     }
   }
-  await Promise.all(Array.from({ length: AT_A_TIME }, takeThem));
+  await Promise.all(Array.from({ length: CONCURRENT_VMS }, runWorker));
   return failures;
 }
 
-/** Each has a port of its own, and so a copy of the operator's store that knows it by that one. */
-async function nodeAfter(upgrade: LoggedUpgrade, log: WriteLog, cut: JudgedCut, folder: string): Promise<OneNode> {
+/** Each node gets its own port, so it also needs a copy of the operator's store with that port. */
+async function openNodeAfterCut(
+  upgrade: LoggedUpgrade,
+  log: WriteLog,
+  cut: JudgedCut,
+  workDirectory: string,
+): Promise<OneNode> {
   const replayed = new ReplayedImage(log, upgrade.base);
   replayed.cutAt(cut);
   const disks = upgrade.disks.map(({ serial, offsetBytes, sizeBytes }, bootIndex) => {
-    return { serial, bootIndex, path: replayed.view(offsetBytes, sizeBytes).extract(join(folder, serial)) };
+    return { serial, bootIndex, path: replayed.view(offsetBytes, sizeBytes).extract(join(workDirectory, serial)) };
   });
   const node = await openNodeOn({ name: `upgrade-cut-${cut.at}`, disks }, await openOperator());
   const store = join(node.operator.directory, "store");
   cpSync(upgrade.store, store, { recursive: true });
-  const known = join(store, "config.yaml");
-  writeFileSync(known, readFileSync(known, "utf8").replace(`127.0.0.1:${upgrade.port}`, `127.0.0.1:${node.port}`));
+  const configPath = join(store, "config.yaml");
+  writeFileSync(
+    configPath,
+    readFileSync(configPath, "utf8").replace(`127.0.0.1:${upgrade.port}`, `127.0.0.1:${node.port}`),
+  );
   return node;
 }
 
-async function expectEnd(
+async function expectRecoveryOutcome(
   { node, run, status, belongings }: UpgradedNode,
   { slots, belongings: before }: LoggedUpgrade,
   { end }: JudgedCut,
@@ -98,8 +111,8 @@ async function expectEnd(
   expect(operations).not.toBeEmpty();
   expect(operations.filter(({ phase }) => !isOver(phase))).toEqual([]);
   const phases = { "as before": [undefined], staged: [undefined, "failed"], "rolled back": ["rolled-back"] };
-  const wanted = end === undefined || end === "upgraded" ? ["succeeded"] : phases[end];
-  expect<unknown[]>(wanted).toContain(operations.find(({ kind }) => kind === "upgrade")?.phase);
+  const expectedPhases = end === undefined || end === "upgraded" ? ["succeeded"] : phases[end];
+  expect<unknown[]>(expectedPhases).toContain(operations.find(({ kind }) => kind === "upgrade")?.phase);
 
   const [env = "", cmdline, ...rendered] = (
     await run(`corium bootstate show; cat /proc/cmdline ${SYSCTLS} /var/lib/corium${SYSCTLS}`)

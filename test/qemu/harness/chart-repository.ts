@@ -1,4 +1,4 @@
-/** A Helm repository of a test, with one chart: a guest reaches it at this host's own address. */
+/** A test Helm repository with one chart, which guests reach at the host's address. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,7 +13,10 @@ metadata: { name: {{ .Release.Name }} }
 data: { greeting: {{ .Values.greeting | quote }} }
 `;
 
-/** Chart `hello` in version 1.2.3, whose value `greeting` becomes a ConfigMap, or with another template. Its folder goes when it stops. */
+/**
+ * Serves version 1.2.3 of the chart `hello`. The default template puts the value `greeting` into a ConfigMap. Stopping
+ * the server deletes its directory.
+ */
 export async function serveCharts(template = CONFIG_MAP): Promise<TestServer> {
   const directory = mkdtempSync(join(tmpdir(), "corium-charts-"));
   const chart = `apiVersion: v2\nname: hello\nversion: ${VERSION}\n`;

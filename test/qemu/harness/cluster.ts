@@ -1,7 +1,8 @@
 /**
- * Several nodes on one private segment, each an overlay of the installed disk: an API to its console and cctl through the
- * first card, everything between nodes through the second one, which has the default route and a fixed address, as a site
- * would give it. Both are files of systemd-networkd, laid down before the node is claimed and kept over its boots.
+ * Runs several VM nodes on one private LAN, each on an overlay of the installed disk. cctl reaches a node through its
+ * first network interface. Traffic between nodes uses the second one, which has a static address and the default route,
+ * as at a real site. Both are configured by systemd-networkd files that are written before the node is claimed and
+ * persist across boots.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync } from "node:fs";
@@ -12,18 +13,18 @@ import { installedSystem } from "./installed.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
 import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
-const READY_MS = 1_200_000;
+const READY_TIMEOUT_MS = 1_200_000;
 
 export interface Site {
-  /** The segment's port; machines with the same port are on it. */
+  /** The UDP port of the LAN. VMs with the same port share a LAN. */
   readonly lanPort: number;
-  /** `192.168.77`: a /24, whose gateway .1 does not exist. */
+  /** The first three octets of a /24, such as `192.168.77`. Its gateway, .1, does not exist. */
   readonly network: string;
 }
 
 export interface MemberOptions {
   readonly name: string;
-  /** Last part of its address, and of its cards' MACs; 2 to 99. */
+  /** The last part of the node's IP address and MAC addresses, from 2 to 99. */
   readonly number: number;
   readonly site: Site;
   readonly document: string;
@@ -32,27 +33,30 @@ export interface MemberOptions {
 
 export interface Member {
   readonly name: string;
-  /** On the segment. */
+  /** The node's IP address on the LAN. */
   readonly address: string;
-  /** The MAC of the card on the segment. */
+  /** The MAC address of the LAN interface. */
   readonly mac: string;
   readonly document: string;
   vm(): Vm;
-  /** Switches it on, off its own disk, which stays as it is. */
+  /** Powers the VM on from its own disk, which persists between starts. */
   start(): Promise<void>;
-  /** Until its root shell answers; the clock is taken for synchronised. */
+  /** Waits for the root shell, configures the network, and marks the clock as synchronized. */
   ready(): Promise<void>;
-  /** A file below `/etc` that is there again after a boot. */
+  /** Writes a file under `/etc` that persists across boots. */
   lay(path: string, text: string): Promise<void>;
-  /** Power off at once. */
+  /** Cuts the power immediately. */
   kill(): Promise<void>;
   stop(): Promise<void>;
 }
 
 const twoDigits = (number: number): string => String(number).padStart(2, "0");
 
-/** Path below a root, and text. */
-function networks({ number, site }: MemberOptions, macs: readonly [string, string]): readonly [string, string][] {
+/** Returns the systemd-networkd files as pairs of a path relative to `/etc` and the content. */
+function renderNetworkFiles(
+  { number, site }: MemberOptions,
+  macs: readonly [string, string],
+): readonly [string, string][] {
   const outside = `[Match]
 MACAddress=${macs[0]}
 [Network]
@@ -77,17 +81,17 @@ IPv6AcceptRA=no
   ];
 }
 
-/** Where `/etc` is kept: what lies there is there again after a boot. */
-const ETC = ["/etc", "/var/lib/corium/etc"];
+/** The live `/etc`, and the persistent copy that is restored at each boot. */
+const ETC_ROOTS = ["/etc", "/var/lib/corium/etc"];
 
-/** A machine that was not switched on yet. `directory` holds its disk. */
+/** Prepares a cluster VM without starting it. Its disk is created under `directory`. */
 export async function prepareMember(image: TestImage, directory: string, options: MemberOptions): Promise<Member> {
   const { name, number, site, document } = options;
-  const folder = join(directory, name);
-  mkdirSync(folder, { recursive: true });
+  const memberDirectory = join(directory, name);
+  mkdirSync(memberDirectory, { recursive: true });
   const macs = [`52:54:00:10:00:${twoDigits(number)}`, `52:54:00:20:00:${twoDigits(number)}`] as const;
-  const system = await installedSystem(image, folder);
-  // The same at every start: cctl knows a node by its address.
+  const system = await installedSystem(image, memberDirectory);
+  // The port stays the same across starts, because cctl identifies a node by its address.
   const hostPorts = { 7443: await freePort() };
   const machine: VmOptions = {
     name: `member-${name}`,
@@ -104,7 +108,7 @@ export async function prepareMember(image: TestImage, directory: string, options
     return running;
   };
   const lay: Member["lay"] = async (path, text) => {
-    for (const root of ETC) {
+    for (const root of ETC_ROOTS) {
       const file = `${root}/${path}`;
       await vm().shell.must(`mkdir -p ${dirname(file)}; cat >${file} <<'END'\n${text}END\n`);
     }
@@ -120,11 +124,12 @@ export async function prepareMember(image: TestImage, directory: string, options
     },
     ready: async () => {
       const { shell } = vm();
-      await shell.waitReady(READY_MS);
-      // An installation carries it over from its medium, so that all copies of one disk would be one machine.
+      await shell.waitReady(READY_TIMEOUT_MS);
+      // An installation inherits the machine ID from the live system, so all copies of one disk would otherwise share
+      // it.
       const id = createHash("sha256").update(name).digest("hex").slice(0, 32);
-      for (const root of ETC) await shell.must(`chmod u+w ${root}/machine-id; echo ${id} >${root}/machine-id`);
-      for (const [path, text] of networks(options, macs)) await lay(path, text);
+      for (const root of ETC_ROOTS) await shell.must(`chmod u+w ${root}/machine-id; echo ${id} >${root}/machine-id`);
+      for (const [path, text] of renderNetworkFiles(options, macs)) await lay(path, text);
       await shell.must("until networkctl reload; do sleep 1; done", 300_000);
       await shell.must(`until ip -4 addr | grep -q ${site.network}.${number}/; do sleep 0.5; done`, 300_000);
       await synchronizeClock(shell);

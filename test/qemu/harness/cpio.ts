@@ -1,7 +1,13 @@
-/** Pure: an initramfs archive (cpio "newc", Documentation/driver-api/early-userspace/buffer-format.rst). */
+/**
+ * Builds an initramfs archive in cpio "newc" format (Documentation/driver-api/early-userspace/buffer-format.rst),
+ * without I/O.
+ */
 export interface CpioEntry {
   readonly path: string;
-  /** With the file type: 0o100755 a program, 0o40755 a folder, 0o120777 a symlink, 0o20600 a character device. */
+  /**
+   * The mode including the file type: 0o100755 is a program, 0o40755 a directory, 0o120777 a symlink, 0o20600 a
+   * character device.
+   */
   readonly mode: number;
   readonly content?: Uint8Array | string;
   readonly device?: readonly [major: number, minor: number];

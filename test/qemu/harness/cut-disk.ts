@@ -1,6 +1,6 @@
 /**
- * A disk after a power cut, looked at as the next boot does: by our own inventory and planner, fed by the real tools on
- * an image of it. Nothing is mounted, no device is made.
+ * Inspects a disk after a power loss as the next boot would: Corium's own inventory and planner read the output of the
+ * real tools, which run on a disk image. Nothing is mounted and no device is created.
  */
 import { Database } from "bun:sqlite";
 import { spawnSync } from "node:child_process";
@@ -26,8 +26,8 @@ export interface Ran {
 
 export function sh(...argv: readonly string[]): Ran {
   const [program = "", ...rest] = argv;
-  const ran = spawnSync(program, rest, { env: { PATH, LC_ALL: "C" }, maxBuffer: 64 * MIB });
-  return { exitCode: ran.status, stdout: ran.stdout.toString("utf8"), stderr: ran.stderr.toString("utf8") };
+  const result = spawnSync(program, rest, { env: { PATH, LC_ALL: "C" }, maxBuffer: 64 * MIB });
+  return { exitCode: result.status, stdout: result.stdout.toString("utf8"), stderr: result.stderr.toString("utf8") };
 }
 
 export interface CutDisk {
@@ -35,7 +35,7 @@ export interface CutDisk {
   readonly view: View;
 }
 
-/** Where a partition of an installed system lies. */
+/** Returns the GPT entry of the installed system's partition with this role. */
 export function placeOf(disk: View, role: PartitionRole): GptPartition {
   const table = readGpt(disk.read, disk.sizeBytes);
   const wanted = PARTITIONS.find((each) => each.role === role)?.number;
@@ -49,11 +49,11 @@ export function partition(disk: View, role: PartitionRole): View {
   return disk.part(startBytes, sizeBytes);
 }
 
-/** What a member of a small mirror holds behind its superblock. */
+/** Returns the data area of a small mirror's member, which follows the md superblock. */
 export const insideMember = (disk: View): View => disk.part(MIB, disk.sizeBytes - MIB);
 
-/** What lsblk prints: partitions as a kernel with `gpt` on its command line sees them, names as udev reads them. */
-function lsblk(disks: readonly CutDisk[]): string {
+/** Renders lsblk's output, with the partitions that a kernel booted with `gpt` sees and the names that udev reads. */
+function renderLsblkOutput(disks: readonly CutDisk[]): string {
   const node = (path: string, type: string, size: number) => ({
     path,
     kname: path.slice("/dev/".length),
@@ -80,14 +80,18 @@ function lsblk(disks: readonly CutDisk[]): string {
 
 const pathOf = (index: number): string => `/dev/vd${"abcdefgh"[index]}`;
 
-/** The machine that boots with these disks. Partitions show no content: of a disk with a table it decides nothing. */
-export function machineOf(disks: readonly CutDisk[], folder: string): FakeHost {
-  mkdirSync(folder, { recursive: true });
+/**
+ * Creates a fake host that has these disks. Partitions show no signatures, because they do not affect decisions about a
+ * disk with a partition table.
+ */
+export function machineOf(disks: readonly CutDisk[], directory: string): FakeHost {
+  mkdirSync(directory, { recursive: true });
   const images = new Map(
     disks.map(({ view }, index) => {
-      // Signatures stand at the edges: the first MiB has GPT, md and what filesystems begin with, the last the backup GPT.
+      // Signatures are at the ends of a disk: the first MiB holds the GPT and the md and filesystem superblocks, and
+      // the last holds the backup GPT.
       const isEdge = (offset: number): boolean => offset < 4 * MIB || offset >= view.sizeBytes - MIB;
-      return [pathOf(index), view.extract(join(folder, `disk${index}.raw`), isEdge)];
+      return [pathOf(index), view.extract(join(directory, `disk${index}.raw`), isEdge)];
     }),
   );
   const onImage: FakeProgram = ({ argv }) => {
@@ -96,7 +100,7 @@ export function machineOf(disks: readonly CutDisk[], folder: string): FakeHost {
   };
   return fakeHost({
     programs: {
-      lsblk: () => lsblk(disks),
+      lsblk: () => renderLsblkOutput(disks),
       udevadm: () => "",
       wipefs: (request, fake) => (images.has(request.argv.at(-1) ?? "") ? onImage(request, fake) : ""),
       blkid: onImage,
@@ -116,12 +120,12 @@ export async function inventoryOf(host: FakeHost): Promise<Inventory> {
   return read.value;
 }
 
-/** A feature bit of the superblock (kernel: Documentation/filesystems/ext4, "Super Block"). */
+/** A feature bit in the ext4 superblock (kernel: Documentation/filesystems/ext4, "Super Block"). */
 const METADATA_CSUM = 0x400;
 const CHECKSUM_AT = 0x3fc;
 const EXT4_MAGIC = 0xef53;
 
-/** CRC-32C as ext4 has it: no inversion at the end. */
+/** Computes CRC-32C as ext4 does, without the final inversion. */
 function crc32c(bytes: Uint8Array): number {
   let sum = 0xffffffff;
   for (const byte of bytes) {
@@ -131,17 +135,21 @@ function crc32c(bytes: Uint8Array): number {
   return sum >>> 0;
 }
 
-/** Label of the ext4 filesystem there, as its superblock says. */
+/** Returns the label in the ext4 superblock, or undefined if there is no valid superblock. */
 export function ext4Label(view: View): string | undefined {
   const block = view.read(1024, 1024);
   if (block.readUInt16LE(0x38) !== EXT4_MAGIC) return undefined;
-  // The node's blkid (util-linux 2.41) takes a superblock whose checksum is wrong for none: one half of it was written.
+  // The node's blkid (util-linux 2.41) ignores a superblock with a wrong checksum, which results from a half-finished
+  // write.
   const hasChecksum = (block.readUInt32LE(0x64) & METADATA_CSUM) !== 0;
   if (hasChecksum && block.readUInt32LE(CHECKSUM_AT) !== crc32c(block.subarray(0, CHECKSUM_AT))) return undefined;
   return block.toString("latin1", 0x78, 0x88).replace(/\0.*$/s, "");
 }
 
-/** After its journal was replayed, as a boot does, a filesystem must be clean; what is not, in words. */
+/**
+ * Replays the ext4 journal as a boot does, and then requires a clean filesystem. Returns the problems that e2fsck
+ * found.
+ */
 export function checkExt4(view: View, image: string): readonly string[] {
   view.extract(image);
   const replayed = sh("e2fsck", "-p", image);
@@ -150,24 +158,29 @@ export function checkExt4(view: View, image: string): readonly string[] {
   return checked.exitCode === 0 ? [] : [`e2fsck -fn: ${checked.stdout}${checked.stderr}`];
 }
 
-/** A file of an ext4 image; undefined when it is not there. */
+/** Extracts a file from an ext4 image and returns its content, or undefined if it does not exist. */
 export function fileIn(image: string, path: string, to: string): Buffer | undefined {
   rmSync(to, { force: true });
   sh("debugfs", "-R", `dump ${path} ${to}`, image);
   return existsSync(to) ? readFileSync(to) : undefined;
 }
 
-/** The database of a state partition, with its WAL as the cut left it; "ok", or what is wrong. */
-export function checkDatabase(image: string, folder: string, below = ""): string {
-  const path = join(folder, "corium.db");
+/**
+ * Runs SQLite's integrity check on the database in a state partition, with the WAL that the power loss left. Returns
+ * "ok" or the problem.
+ */
+export function checkDatabase(image: string, directory: string, subdirectory = ""): string {
+  const path = join(directory, "corium.db");
   for (const suffix of ["-wal", "-shm"]) rmSync(`${path}${suffix}`, { force: true });
-  if (fileIn(image, `${below}/corium.db`, path) === undefined) return "there is no database";
-  fileIn(image, `${below}/corium.db-wal`, `${path}-wal`);
+  if (fileIn(image, `${subdirectory}/corium.db`, path) === undefined) return "there is no database";
+  fileIn(image, `${subdirectory}/corium.db-wal`, `${path}-wal`);
   try {
     const database = new Database(path);
-    const { integrity_check: answer } = database.query("PRAGMA integrity_check").get() as { integrity_check: string };
+    const { integrity_check: integrity } = database.query("PRAGMA integrity_check").get() as {
+      integrity_check: string;
+    };
     database.close();
-    return answer;
+    return integrity;
   } catch (error) {
     return String(error);
   }

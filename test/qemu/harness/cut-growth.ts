@@ -1,4 +1,4 @@
-/** One node gains something again and again: once in peace, and then with a power cut in the middle of each time. */
+/** Adds items to one node repeatedly: once undisturbed, and then with a power loss during each addition. */
 import type { Operation } from "../../../state/model.ts";
 import { cutMoments } from "./cut-moments.ts";
 import type { OneNode } from "./one-node.ts";
@@ -8,59 +8,62 @@ export interface Growth {
   readonly name: string;
   readonly kind: Operation["kind"];
   readonly document: string;
-  /** After each boot: lays what `countPings` needs, and gives the address that it pings. */
+  /** Sets up what `countPings` needs after each boot, and returns the address to ping. */
   readonly layWorkload: (node: OneNode) => Promise<string>;
-  /** Gives what an operator runs to add the one of that number; 0 is the first. It throws if cctl fails. */
+  /** Returns the function that adds item `number` (from 0) as an operator would. That function throws if cctl fails. */
   readonly prepare: (node: OneNode, number: number) => Promise<() => Promise<unknown>>;
-  /** The node has this one and all before it, and they work. */
+  /** Expects the node to have this item and all earlier ones, in working order. */
   readonly expectGained: (node: OneNode, number: number) => Promise<void>;
-  /** Throws unless the end of an operation that was cut is right, and says whether the node has gained by it. */
-  readonly judge: (node: OneNode, number: number, over: Operation) => Promise<boolean>;
+  /** Throws unless an interrupted operation ended correctly. Returns whether it added the item. */
+  readonly judge: (node: OneNode, number: number, finished: Operation) => Promise<boolean>;
 }
 
-export async function growUnderCuts(node: OneNode, growth: Growth): Promise<void> {
-  const newest = async () => (await node.operations()).find(({ kind }) => kind === growth.kind);
-  const inPeace = async (number: number, add: (() => Promise<unknown>) | undefined): Promise<void> =>
-    withoutLoss(`${growth.name} ${number}`, node.shell, await growth.layWorkload(node), async () => {
+export async function growUnderCuts(node: OneNode, scenario: Growth): Promise<void> {
+  const newest = async () => (await node.operations()).find(({ kind }) => kind === scenario.kind);
+  const addUndisturbed = async (number: number, add: (() => Promise<unknown>) | undefined): Promise<void> =>
+    withoutLoss(`${scenario.name} ${number}`, node.shell, await scenario.layWorkload(node), async () => {
       await add?.();
-      await growth.expectGained(node, number);
+      await scenario.expectGained(node, number);
     });
 
-  await node.switchOn(growth.document);
-  const first = await growth.prepare(node, 0);
-  let wholeMs = 0;
-  await inPeace(0, async () => {
+  await node.switchOn(scenario.document);
+  const first = await scenario.prepare(node, 0);
+  let durationMs = 0;
+  await addUndisturbed(0, async () => {
     const startedMs = performance.now();
     await first();
-    wholeMs = performance.now() - startedMs;
+    durationMs = performance.now() - startedMs;
   });
-  // cctl shows a plan before the operation begins, and ends with it.
+  // cctl shows a plan before the operation starts and exits when it ends, so the operation is the last part of the
+  // measured time.
   const { createdAtMs = 0, endedAtMs = 0 } = (await newest()) ?? {};
 
-  const ends = [];
+  const cutTimings = [];
   for (const [before, { share }] of cutMoments().entries()) {
     const number = before + 1;
-    const [add, earlier] = [await growth.prepare(node, number), await newest()];
+    const [add, earlier] = [await scenario.prepare(node, number), await newest()];
     await node.shell.must("sync", 120_000);
     const following = add().catch(() => undefined);
-    await Bun.sleep(Math.max(0, wholeMs - (endedAtMs - createdAtMs) * (1 - share)));
+    await Bun.sleep(Math.max(0, durationMs - (endedAtMs - createdAtMs) * (1 - share)));
     const cutAtMs = Date.now();
     await node.cut();
     await node.switchOn();
     await following;
-    const over = await node.until("the operation is over", async () => {
+    const finished = await node.until("the operation is over", async () => {
       const last = await newest();
       return last?.endedAtMs !== undefined && last;
     });
-    const hasBegun = over.id !== earlier?.id;
-    const isGained = hasBegun && (await growth.judge(node, number, over));
-    const when = hasBegun ? ((over.endedAtMs ?? 0) > cutAtMs ? "during" : "after") : "before";
-    ends.push(when);
-    process.stdout.write(`cut ${when} the operation${hasBegun ? `: ${over.phase}, ${over.steps.length} steps` : ""}\n`);
-    await inPeace(number, isGained ? undefined : add);
+    const hasStarted = finished.id !== earlier?.id;
+    const isAdded = hasStarted && (await scenario.judge(node, number, finished));
+    const when = hasStarted ? ((finished.endedAtMs ?? 0) > cutAtMs ? "during" : "after") : "before";
+    cutTimings.push(when);
+    process.stdout.write(
+      `cut ${when} the operation${hasStarted ? `: ${finished.phase}, ${finished.steps.length} steps` : ""}\n`,
+    );
+    await addUndisturbed(number, isAdded ? undefined : add);
     const diff = await node.operator.must(["diff", "node1", "--output", "json"], 300_000);
     if (!diff.includes("in-sync")) throw new Error(diff);
   }
-  // A single cut may miss; ten that all miss have tried nothing.
-  if (ends.length > 1 && !ends.includes("during")) throw new Error("no cut fell into an operation");
+  // A single power loss may miss the operation, but if all ten miss, nothing was tested.
+  if (cutTimings.length > 1 && !cutTimings.includes("during")) throw new Error("no cut fell into an operation");
 }

@@ -1,4 +1,4 @@
-/** What may be found after power was lost during an installation, and what may not. */
+/** Checks that a disk is in an acceptable state after a power loss during installation. */
 import { join } from "node:path";
 import { formatFinding } from "../../../lib/core/finding.ts";
 import { planInstall } from "../../../provision/install/plan.ts";
@@ -16,11 +16,11 @@ export interface InstallCheck {
   readonly problems: readonly string[];
 }
 
-/** The finished disk, against which each cut is held. */
+/** The disk after an uninterrupted installation, to which each interrupted one is compared. */
 export interface Finished {
   readonly view: View;
   readonly partitions: readonly GptPartition[];
-  /** 32 hex digits. */
+  /** The installation ID, as 32 hex digits. */
   readonly installation: string;
 }
 
@@ -36,14 +36,17 @@ const partOf = (disk: View, { partitions }: Finished, number: number): View => {
   return disk.part(part.startBytes, part.sizeBytes);
 };
 
-/** `document`: without consent to wipe, so that only what is recognised as ours is gone on with. */
+/**
+ * Plans the installation again and checks the disk. The plan has `wipe: false`, so it can only resume on a disk that it
+ * recognizes as its own.
+ */
 export async function checkInstallCut(
   disk: View,
   finished: Finished,
-  folder: string,
+  directory: string,
   { hasFat = true }: { readonly hasFat?: boolean } = {},
 ): Promise<InstallCheck> {
-  const host = machineOf([{ serial: "system", view: disk }], folder);
+  const host = machineOf([{ serial: "system", view: disk }], directory);
   const inventory = await inventoryOf(host);
   const plan = planInstall({
     document: { install: { disk: { serial: "system" }, wipe: false } },
@@ -63,85 +66,96 @@ export async function checkInstallCut(
   });
   const errors = plan.findings.filter(({ severity }) => severity === "error");
   if (errors.some(({ code }) => code === "installed"))
-    return { found: "installed", problems: differences(disk, finished) };
+    return { found: "installed", problems: findChangedPartitions(disk, finished) };
   if (errors.length > 0) return { found: "refused", problems: errors.map(formatFinding) };
   const isBlank = inventory.disks[0]?.signatures.length === 0 && inventory.disks[0].partitions.length === 0;
   if (isBlank) return { found: "blank", problems: [] };
   const [first] = plan.steps;
   const id = first?.kind === "install:partition" ? first.layout.diskGuid.replaceAll("-", "") : first?.id;
   const problems = id === finished.installation ? [] : [`it goes on as ${id} instead of ${finished.installation}`];
-  return { found: "begun", problems: [...problems, ...trusted(disk, finished, folder, hasFat)] };
+  return { found: "begun", problems: [...problems, ...checkCompletedPartitions(disk, finished, directory, hasFat)] };
 }
 
-/** Nothing is written after the last name: all but the table must be as at the end. */
-function differences(disk: View, { view, partitions }: Finished): readonly string[] {
+/** The last partition name is the final write, so everything except the table must match the finished disk. */
+function findChangedPartitions(disk: View, { view, partitions }: Finished): readonly string[] {
   return partitions.flatMap(({ name, startBytes, sizeBytes }) => {
-    const [found, wanted] = [disk, view].map((each) => each.part(startBytes, sizeBytes));
-    return found?.fingerprint() === wanted?.fingerprint() ? [] : [`${name} is not as it was written`];
+    const [found, expected] = [disk, view].map((each) => each.part(startBytes, sizeBytes));
+    return found?.fingerprint() === expected?.fingerprint() ? [] : [`${name} is not as it was written`];
   });
 }
 
-/** What the next run takes for done by its marks must be whole. */
-function trusted(disk: View, finished: Finished, folder: string, hasFat: boolean): readonly string[] {
+/** Checks that every partition that the next run would skip as complete is intact. */
+function checkCompletedPartitions(
+  disk: View,
+  finished: Finished,
+  directory: string,
+  hasFat: boolean,
+): readonly string[] {
   return [
-    ...once(partOf(disk, finished, 7), (part) => checkState(part, folder)),
-    ...once(partOf(disk, finished, 8), (part) => checkLabelled(part, "corium-data", folder)),
-    ...(hasFat ? once(partOf(disk, finished, 2), (part) => checkEnvironment(part, finished, folder)) : []),
+    ...once(partOf(disk, finished, 7), (part) => checkState(part, directory)),
+    ...once(partOf(disk, finished, 8), (part) => checkLabelled(part, "corium-data", directory)),
+    ...(hasFat ? once(partOf(disk, finished, 2), (part) => checkEnvironment(part, finished, directory)) : []),
   ];
 }
 
-const known = new Map<string, readonly string[]>();
+const problemCache = new Map<string, readonly string[]>();
 
-/** Most cuts leave most partitions as the cut before. */
+/**
+ * Caches a partition's check by its content, because most partitions do not change from one power-loss point to the
+ * next.
+ */
 export function once(part: View, check: (part: View) => readonly string[]): readonly string[] {
   const key = `${part.sizeBytes} ${part.fingerprint()}`;
-  const problems = known.get(key) ?? check(part);
-  known.set(key, problems);
+  const problems = problemCache.get(key) ?? check(part);
+  problemCache.set(key, problems);
   return problems;
 }
 
-function checkLabelled(part: View, label: string, folder: string): readonly string[] {
+function checkLabelled(part: View, label: string, directory: string): readonly string[] {
   if (ext4Label(part) !== label) return [];
-  return checkExt4(part, join(folder, "part.raw")).map((problem) => `${label}: ${problem}`);
+  return checkExt4(part, join(directory, "part.raw")).map((problem) => `${label}: ${problem}`);
 }
 
-function checkState(part: View, folder: string): readonly string[] {
-  const problems = checkLabelled(part, "corium-state", folder);
+function checkState(part: View, directory: string): readonly string[] {
+  const problems = checkLabelled(part, "corium-state", directory);
   if (ext4Label(part) !== "corium-state" || problems.length > 0) return problems;
-  const image = join(folder, "part.raw");
-  // Written last: without it the handover is made again.
-  if (fileIn(image, "/installation", join(folder, "file")) === undefined) return [];
-  const answer = checkDatabase(image, folder);
-  return answer === "ok" ? [] : [`corium.db: ${answer}`];
+  const image = join(directory, "part.raw");
+  // This file is written last. If it is missing, the next run repeats the handover.
+  if (fileIn(image, "/installation", join(directory, "file")) === undefined) return [];
+  const integrity = checkDatabase(image, directory);
+  return integrity === "ok" ? [] : [`corium.db: ${integrity}`];
 }
 
-/** The boot environment as its file is; undefined when there is none. */
-export function environmentOf(disk: View, finished: Finished, folder: string): Buffer | undefined {
-  return fileOnEsp(partOf(disk, finished, 2), folder);
+/** Returns the raw boot environment file of the disk, or undefined if there is none. */
+export function environmentOf(disk: View, finished: Finished, directory: string): Buffer | undefined {
+  return fileOnEsp(partOf(disk, finished, 2), directory);
 }
 
-/** Leaves the image of the ESP in `folder`, as `esp.raw`. */
-export function fileOnEsp(esp: View, folder: string): Buffer | undefined {
-  const image = esp.extract(join(folder, "esp.raw"));
-  const file = join(folder, "env");
+/** Returns the raw boot environment file, if any. Leaves the ESP's image in `directory` as `esp.raw`. */
+export function fileOnEsp(esp: View, directory: string): Buffer | undefined {
+  const image = esp.extract(join(directory, "esp.raw"));
+  const file = join(directory, "env");
   rmSync(file, { force: true });
   sh("mcopy", "-n", "-i", image, "::/corium/env", file);
   return existsSync(file) ? readFileSync(file) : undefined;
 }
 
-/** What GRUB tells an environment by (grub-core/lib/envblk.c). */
+/** GRUB recognizes an environment block by this signature (grub-core/lib/envblk.c). */
 const GRUB_SIGNATURE = "# GRUB Environment Block\n";
 
-/** GRUB, the installer and the first boot take for absent what has no signature (iso/grub.ts, provision/install/write-table.ts). */
+/**
+ * GRUB, the installer and the first boot treat a boot environment without the signature as missing (iso/grub.ts,
+ * provision/install/write-table.ts).
+ */
 export const isForGrub = (environment: Buffer | undefined): environment is Buffer =>
   environment?.toString("latin1").startsWith(GRUB_SIGNATURE) === true;
 
 /**
- * What GRUB would read is this installation's. Without its signature it is none: of a new file on FAT the name, and the
- * size, may be durable before what is in it.
+ * Checks that the boot environment that GRUB would read belongs to this installation. A file without the signature
+ * counts as missing, because on FAT a new file's name and size can reach the disk before its content.
  */
-function checkEnvironment(esp: View, { installation }: Finished, folder: string): readonly string[] {
-  const bytes = fileOnEsp(esp, folder);
+function checkEnvironment(esp: View, { installation }: Finished, directory: string): readonly string[] {
+  const bytes = fileOnEsp(esp, directory);
   if (!isForGrub(bytes)) return [];
   const id = /\nid=(.*)\n/.exec(bytes.toString("latin1"))?.[1];
   return id === installation ? [] : [`the boot environment is of ${id ?? "nobody"}, not of ${installation}`];

@@ -1,22 +1,22 @@
-/** When the power goes while a cluster grows. */
+/** Chooses the moments at which power is cut while a cluster grows. */
 import { testSeed } from "../../support/seed.ts";
 import { seeded } from "./write-log.ts";
 
 const SEED = testSeed();
-const MOMENTS = 10;
+const MOMENT_COUNT = 10;
 
 export interface Moment {
   readonly number: number;
-  /** Seeded, from 0 to 1. */
+  /** A seeded random number from 0 to 1. */
   readonly chance: number;
-  /** From 0 to 1: one moment lies in each tenth. */
+  /** The moment as a fraction of the operation, from 0 to 1. Each tenth contains one moment. */
   readonly share: number;
 }
 
 export function cutMoments(): readonly Moment[] {
   const random = seeded(SEED);
-  return Array.from({ length: MOMENTS }, (_, number) => {
+  return Array.from({ length: MOMENT_COUNT }, (_, number) => {
     const chance = random();
-    return { number, chance, share: (number + chance) / MOMENTS };
+    return { number, chance, share: (number + chance) / MOMENT_COUNT };
   });
 }

@@ -1,4 +1,4 @@
-/** What may be found after power was lost while a first boot made its storage, and what may not. */
+/** Checks that the disks are in an acceptable state after a power loss while the first boot was creating storage. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Document } from "../../../config/document.ts";
@@ -21,7 +21,7 @@ import { once } from "./cut-install.ts";
 import type { View } from "./replayed-image.ts";
 
 export interface ProvisionCheck {
-  /** Steps that the next run would carry out. */
+  /** The IDs of the steps that the next run would execute. */
   readonly steps: readonly string[];
   readonly problems: readonly string[];
   readonly hasMarker: boolean;
@@ -35,37 +35,37 @@ export interface Machine {
 export async function checkProvisionCut(
   { system, data }: Machine,
   document: Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">,
-  folder: string,
+  directory: string,
 ): Promise<ProvisionCheck> {
   const state = partition(system, "state");
-  const image = join(folder, "state.raw");
-  mkdirSync(folder, { recursive: true });
+  const image = join(directory, "state.raw");
+  mkdirSync(directory, { recursive: true });
   const damage = checkExt4(state, image);
   if (damage.length > 0) return { steps: [], problems: damage, hasMarker: false };
-  const answer = checkDatabase(image, folder);
-  if (answer !== "ok") return { steps: [], problems: [`corium.db: ${answer}`], hasMarker: false };
-  const marker = join(folder, "bootstrapped");
+  const integrity = checkDatabase(image, directory);
+  if (integrity !== "ok") return { steps: [], problems: [`corium.db: ${integrity}`], hasMarker: false };
+  const marker = join(directory, "bootstrapped");
   const hasMarker = fileIn(image, "/bootstrapped", marker) !== undefined;
-  const opened = openState({ database: join(folder, "corium.db"), marker });
+  const opened = openState({ database: join(directory, "corium.db"), marker });
   if (!opened.ok) return { steps: [], problems: [`${opened.error.code}: ${opened.error.message}`], hasMarker };
   const intents = opened.value.journal.intents();
   const owned = opened.value.owned.list();
   opened.value.close();
 
-  const inventory = await inventoryOf(machineOf(data, folder));
-  let asked = 0;
-  const uuid = (): string => `00000000-0000-4000-8000-${String((asked += 1)).padStart(12, "0")}`;
+  const inventory = await inventoryOf(machineOf(data, directory));
+  let uuidCount = 0;
+  const uuid = (): string => `00000000-0000-4000-8000-${String((uuidCount += 1)).padStart(12, "0")}`;
   const plan = planStorage({ document, inventory, owned, intents, uuid });
   const problems = plan.findings.filter(({ severity }) => severity === "error").map(formatFinding);
-  problems.push(...promises(intents, JSON.stringify(plan.steps)));
+  problems.push(...checkIntentsHonored(intents, JSON.stringify(plan.steps)));
   if (hasMarker && intents.some(({ closedAtMs }) => closedAtMs === undefined))
     problems.push("in service, but an intent is open");
-  for (const { serial, view } of data) problems.push(...once(view, () => checkMember(serial, view, folder)));
+  for (const { serial, view } of data) problems.push(...once(view, () => checkMember(serial, view, directory)));
   return { steps: plan.steps.map(({ id }) => id), problems, hasMarker };
 }
 
-/** What was begun is gone on with under its own UUIDs; what was finished is not made again. */
-function promises(intents: readonly Intent[], steps: string): readonly string[] {
+/** Checks that started steps resume with their original UUIDs, and that finished steps are not repeated. */
+function checkIntentsHonored(intents: readonly Intent[], steps: string): readonly string[] {
   return intents.flatMap(({ stepId, step, closedAtMs }) => {
     const { uuid } = step as { readonly uuid?: string };
     if (uuid === undefined) return [];
@@ -75,9 +75,9 @@ function promises(intents: readonly Intent[], steps: string): readonly string[] 
   });
 }
 
-/** A filesystem that has its label passes for whole. */
-function checkMember(serial: string, disk: View, folder: string): readonly string[] {
+/** A filesystem that has its label counts as complete, so it must pass e2fsck. */
+function checkMember(serial: string, disk: View, directory: string): readonly string[] {
   const inside = insideMember(disk);
   if (ext4Label(inside) !== "corium-data") return [];
-  return checkExt4(inside, join(folder, "member.raw")).map((problem) => `${serial}: ${problem}`);
+  return checkExt4(inside, join(directory, "member.raw")).map((problem) => `${serial}: ${problem}`);
 }

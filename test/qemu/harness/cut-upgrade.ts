@@ -1,4 +1,7 @@
-/** What may be found after power was lost during an upgrade from slot A to B, and what may not: by the real tools, on images. */
+/**
+ * Checks that the disks are in an acceptable state after a power loss during an upgrade from slot A to B. The checks
+ * run the real tools on disk images.
+ */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type BootEnv, decodeBootEnv, decodeSlotEnv, type Slot } from "../../../boot/bootenv.ts";
@@ -17,54 +20,62 @@ import type { Moment } from "./upgrade-moments.ts";
 import { SYSCTLS } from "./upgraded-node.ts";
 import type { WriteLog } from "./write-log.ts";
 
-/** Where a node comes to rest by itself. Only the last is on the new release. */
+/** The states that a node can reach unattended after an interrupted upgrade. Only the last one runs the new release. */
 export const ENDS = ["as before", "staged", "rolled back", "upgraded"] as const;
 export type End = (typeof ENDS)[number];
 
-interface Verdict {
-  /** In words: boot environment, operation, step and records. */
+interface DiskCheckResult {
+  /** A description of the boot environment, operation, step and records. */
   readonly state: string;
   readonly problems: readonly string[];
-  /** Absent where the disks are too damaged to tell. */
+  /** The expected outcome. It is undefined if the disks are too damaged to predict one. */
   readonly end?: End;
 }
 
-export type JudgedCut = Moment & Verdict;
+export type JudgedCut = Moment & DiskCheckResult;
 
 export function* judgeCuts(
   upgrade: LoggedUpgrade,
   log: WriteLog,
   moments: readonly Moment[],
-  folder: string,
+  directory: string,
 ): Generator<JudgedCut> {
   const replayed = new ReplayedImage(log, upgrade.base);
   for (const moment of moments) {
     replayed.cutAt(moment);
     const [system, ...members] = upgrade.disks.map((disk) => replayed.view(disk.offsetBytes, disk.sizeBytes));
     if (system === undefined) throw new Error("no system disk");
-    yield { ...moment, ...judge(upgrade, system, members, folder) };
+    yield { ...moment, ...checkDisks(upgrade, system, members, directory) };
   }
 }
 
-function judge(upgrade: LoggedUpgrade, system: View, members: readonly View[], folder: string): Verdict {
-  const damaged = (...problems: readonly string[]): Verdict => ({ state: "damaged", problems });
-  const env = decodeBootEnv(fileOnEsp(partition(system, "esp"), folder) ?? new Uint8Array());
+function checkDisks(
+  upgrade: LoggedUpgrade,
+  system: View,
+  members: readonly View[],
+  directory: string,
+): DiskCheckResult {
+  const damaged = (...problems: readonly string[]): DiskCheckResult => ({ state: "damaged", problems });
+  const env = decodeBootEnv(fileOnEsp(partition(system, "esp"), directory) ?? new Uint8Array());
   if (!env.ok) return damaged(env.error.message);
-  const image = join(folder, "state.raw");
+  const image = join(directory, "state.raw");
   const damage = [
-    ...about("ESP", checkFat(join(folder, "esp.raw"))),
-    ...about("state", checkExt4(partition(system, "state"), image)),
-    ...about(
+    ...prefixProblems("ESP", checkFat(join(directory, "esp.raw"))),
+    ...prefixProblems("state", checkExt4(partition(system, "state"), image)),
+    ...prefixProblems(
       "/var",
-      once(partition(system, "data"), (part) => checkExt4(part, join(folder, "part.raw"))),
+      once(partition(system, "data"), (part) => checkExt4(part, join(directory, "part.raw"))),
     ),
-    ...members.flatMap((member) => once(insideMember(member), (part) => about("array", checkMember(part, folder)))),
+    ...members.flatMap((member) =>
+      once(insideMember(member), (part) => prefixProblems("array", checkMember(part, directory))),
+    ),
   ];
   if (damage.length > 0) return damaged(...damage);
-  const records = readRecords(image, folder);
+  const records = readRecords(image, directory);
   if (typeof records === "string") return damaged(`corium.db: ${records}`);
 
-  // GRUB starts the first and falls back to the second; its menu offers what is good, and an operator starts what is recorded.
+  // A slot must be intact if anything could boot it: GRUB boots the primary slot and falls back to the good one, its
+  // menu offers every good slot, and an operator can start any recorded one.
   const { good, state } = env.value;
   const startable = (["A", "B"] as const).filter(
     (slot) =>
@@ -73,17 +84,22 @@ function judge(upgrade: LoggedUpgrade, system: View, members: readonly View[], f
       records.releases?.slots[slot] !== undefined,
   );
   const problems = [
-    ...startable.flatMap((slot) => about(`slot ${slot}`, checkSlot(system, slot, upgrade.slots[slot], folder))),
-    ...disagreements(env.value, records, upgrade),
-    ...(records.trial === undefined ? [] : about("snapshot", checkSnapshot(image, records.trial, folder))),
+    ...startable.flatMap((slot) =>
+      prefixProblems(`slot ${slot}`, checkSlot(system, slot, upgrade.slots[slot], directory)),
+    ),
+    ...findViolatedInvariants(env.value, records, upgrade),
+    ...(records.trial === undefined ? [] : prefixProblems("snapshot", checkSnapshot(image, records.trial, directory))),
   ];
-  return { state: describe(env.value, records), problems, end: endOf(env.value, records) };
+  return { state: describeState(env.value, records), problems, end: predictOutcome(env.value, records) };
 }
 
-const about = (what: string, problems: readonly string[]): readonly string[] =>
+const prefixProblems = (what: string, problems: readonly string[]): readonly string[] =>
   problems.map((problem) => `${what}: ${problem}`);
 
-/** The mark of a FAT that is mounted for writing is no damage: neither firmware, GRUB nor Linux minds it. */
+/**
+ * Checks a FAT image. The dirty bit of a read-write mount does not count as damage, because the firmware, GRUB and
+ * Linux all ignore it.
+ */
 function checkFat(image: string): readonly string[] {
   const { exitCode, stdout, stderr } = sh("fsck.vfat", "-n", image);
   if (exitCode === 0) return [];
@@ -92,61 +108,68 @@ function checkFat(image: string): readonly string[] {
   return `${stdout}${stderr}`.split("\n").filter((line) => !harmless.test(line));
 }
 
-/** Either member may be the one that the array is made equal to. */
-function checkMember(inside: View, folder: string): readonly string[] {
-  const image = join(folder, "part.raw");
+/** Each member must be intact, because md may resync the array from either one. */
+function checkMember(inside: View, directory: string): readonly string[] {
+  const image = join(directory, "part.raw");
   const damage = checkExt4(inside, image);
-  return textIn(image, "/data", folder) === "stock" ? damage : [...damage, "the user's file is not as it was"];
+  return readTextFile(image, "/data", directory) === "stock" ? damage : [...damage, "the user's file is not as it was"];
 }
 
-/** Without its last newline, as a shell gives it. */
-const textIn = (image: string, path: string, folder: string): string | undefined =>
-  fileIn(image, path, join(folder, "file"))?.toString().replace(/\n$/, "");
+/** Reads a text file from an image and drops the final newline, as a shell does. */
+const readTextFile = (image: string, path: string, directory: string): string | undefined =>
+  fileIn(image, path, join(directory, "file"))?.toString().replace(/\n$/, "");
 
-function checkSlot(system: View, slot: Slot, built: Built, folder: string): readonly string[] {
+function checkSlot(system: View, slot: Slot, release: Built, directory: string): readonly string[] {
   const { boot, root } = SLOT_ROLES[slot];
   return [
-    ...once(partition(system, boot), (part) => checkBootFiles(part, built, folder)),
+    ...once(partition(system, boot), (part) => checkBootFiles(part, release, directory)),
     ...once(partition(system, root), (part) => {
-      const image = part.extract(join(folder, "part.raw"));
-      const ran = sh("veritysetup", "verify", `--hash-offset=${built.hashOffsetBytes}`, image, image, built.rootHash);
-      return ran.exitCode === 0 ? [] : [`the root does not match its hash: ${ran.stderr}`];
+      const image = part.extract(join(directory, "part.raw"));
+      const result = sh(
+        "veritysetup",
+        "verify",
+        `--hash-offset=${release.hashOffsetBytes}`,
+        image,
+        image,
+        release.rootHash,
+      );
+      return result.exitCode === 0 ? [] : [`the root does not match its hash: ${result.stderr}`];
     }),
   ];
 }
 
-/** Read by GRUB's own driver, before anything has repaired the filesystem. */
-function checkBootFiles(part: View, built: Built, folder: string): readonly string[] {
-  const [image, copy] = [part.extract(join(folder, "part.raw")), join(folder, "file")];
-  const problems = Object.entries(built.bootFiles).flatMap(([name, hash]) => {
+/** Reads the boot files with GRUB's own driver, before anything has repaired the filesystem. */
+function checkBootFiles(part: View, release: Built, directory: string): readonly string[] {
+  const [image, copy] = [part.extract(join(directory, "part.raw")), join(directory, "file")];
+  const problems = Object.entries(release.bootFiles).flatMap(([name, hash]) => {
     rmSync(copy, { force: true });
     const isRead = sh("grub-fstest", image, "cp", `/${name}`, copy).exitCode === 0;
     return isRead && sha256(copy) === hash ? [] : [`${name} is not that of the release`];
   });
   const env = decodeSlotEnv(sh("grub-fstest", image, "cat", "/slot.env").stdout);
-  if (env?.rootHash !== built.rootHash || env.hashOffsetBytes !== built.hashOffsetBytes)
+  if (env?.rootHash !== release.rootHash || env.hashOffsetBytes !== release.hashOffsetBytes)
     problems.push("slot.env is not that of the release");
   return [...problems, ...checkExt4(part, image)];
 }
 
 interface Records {
-  /** The newest. */
+  /** The newest operation. */
   readonly operation: Operation | undefined;
   readonly releases: Releases | undefined;
   readonly trial: Trial | undefined;
   readonly hasFlag: boolean;
-  /** The copy that the next boot starts with, and the digest that is recorded of it. */
+  /** The sysctl file that the next boot starts with, and its recorded digest. */
   readonly sysctls: string | undefined;
   readonly sysctlsDigest: string | undefined;
 }
 
-/** Opened as the old release opens it; else what is wrong. */
-function readRecords(image: string, folder: string): Records | string {
-  const answer = checkDatabase(image, folder);
-  if (answer !== "ok") return answer;
-  const marker = join(folder, "bootstrapped");
+/** Opens the database as the old release would. Returns its records, or an error message. */
+function readRecords(image: string, directory: string): Records | string {
+  const integrity = checkDatabase(image, directory);
+  if (integrity !== "ok") return integrity;
+  const marker = join(directory, "bootstrapped");
   fileIn(image, "/bootstrapped", marker);
-  const opened = openState({ database: join(folder, "corium.db"), marker });
+  const opened = openState({ database: join(directory, "corium.db"), marker });
   if (!opened.ok) return opened.error.message;
   const state = opened.value;
   const releases = state.meta.get("releases");
@@ -154,23 +177,23 @@ function readRecords(image: string, folder: string): Records | string {
     operation: state.operations.list(1)[0],
     releases: releases === undefined ? undefined : (JSON.parse(releases) as Releases),
     trial: readTrial(state),
-    hasFlag: textIn(image, trialFlag("", "B"), folder) !== undefined,
-    sysctls: textIn(image, SYSCTLS, folder),
+    hasFlag: readTextFile(image, trialFlag("", "B"), directory) !== undefined,
+    sysctls: readTextFile(image, SYSCTLS, directory),
     sysctlsDigest: state.baseline.get()?.rendered[SYSCTLS],
   };
   state.close();
   return records;
 }
 
-function disagreements(env: BootEnv, records: Records, { slots }: LoggedUpgrade): readonly string[] {
+function findViolatedInvariants(env: BootEnv, records: Records, { slots }: LoggedUpgrade): readonly string[] {
   const { operation, releases, trial, hasFlag, sysctls, sysctlsDigest } = records;
   const isUpgradeAt = (phase: Operation["phase"]) => operation?.kind === "upgrade" && operation.phase === phase;
   const isOver = releases?.good === "B";
-  const hasLeft = env.try !== undefined || env.tried !== undefined || env.good === "B";
+  const wasArmed = env.try !== undefined || env.tried !== undefined || env.good === "B";
   const mayHaveRendered = isOver || trial?.reached === "render" || trial?.reached === "k0s";
   const hasRendered = isOver || trial?.reached === "k0s";
   const rules = {
-    "a slot that was armed is on trial, or recorded as good": !hasLeft || trial !== undefined || isOver,
+    "a slot that was armed is on trial, or recorded as good": !wasArmed || trial !== undefined || isOver,
     "a trial has its flag and its open operation": trial === undefined || (hasFlag && isUpgradeAt("running")),
     "the slot of a trial is recorded with its release":
       trial === undefined || releases?.slots.B?.digest === slots.B.rootHash,
@@ -187,21 +210,23 @@ function disagreements(env: BootEnv, records: Records, { slots }: LoggedUpgrade)
   return Object.entries(rules).flatMap(([rule, holds]) => (holds ? [] : [`it is not so that ${rule}`]));
 }
 
-function checkSnapshot(image: string, { snapshot }: Trial, folder: string): readonly string[] {
+function checkSnapshot(image: string, { snapshot }: Trial, directory: string): readonly string[] {
   const path = snapshot.replace("/var/lib/corium", "");
-  const answer = checkDatabase(image, folder, path);
-  const hasFiles = textIn(image, `${path}/files.json`, folder)?.includes(SYSCTLS) === true;
-  return [...(answer === "ok" ? [] : [answer]), ...(hasFiles ? [] : ["it has no files"])];
+  const integrity = checkDatabase(image, directory, path);
+  const hasFiles = readTextFile(image, `${path}/files.json`, directory)?.includes(SYSCTLS) === true;
+  return [...(integrity === "ok" ? [] : [integrity]), ...(hasFiles ? [] : ["it has no files"])];
 }
 
-/** A restart during a trial counts against the release; one before it does not. */
-function endOf(env: BootEnv, { releases }: Records): End {
+/**
+ * Predicts where the node ends up. A reboot during the trial counts against the release; one before the trial does not.
+ */
+function predictOutcome(env: BootEnv, { releases }: Records): End {
   if (primarySlot(env) === "B") return "upgraded";
   if (env.tried === "B") return "rolled back";
   return releases?.isStaged === true ? "staged" : "as before";
 }
 
-function describe(env: BootEnv, { operation, releases, trial, hasFlag }: Records): string {
+function describeState(env: BootEnv, { operation, releases, trial, hasFlag }: Records): string {
   const step = operation?.steps.findLast(({ state }) => state !== "pending");
   return [
     `good=${env.good} try=${env.try ?? "-"} tried=${env.tried ?? "-"} stB=${env.state.B}`,

@@ -1,4 +1,4 @@
-/** Disk images of tests: making, filling and comparing them. Nothing is mounted. */
+/** Creates, fills and compares disk images for tests, without mounting them. */
 import { closeSync, ftruncateSync, mkdirSync, openSync, readSync, writeSync } from "node:fs";
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
@@ -19,7 +19,7 @@ export async function runTool(argv: readonly string[], stdin?: string): Promise<
   return out;
 }
 
-/** Sparse; replaces what was there. */
+/** Creates a sparse raw image, replacing any existing file. */
 export function createRaw(path: string, sizeMiB: number): string {
   mkdirSync(dirname(path), { recursive: true });
   const file = openSync(path, "w");
@@ -28,7 +28,10 @@ export function createRaw(path: string, sizeMiB: number): string {
   return path;
 }
 
-/** With `backing`: an overlay, what is written goes here and the backing image stays as it is. */
+/**
+ * Creates a qcow2 image. With `backing` it is an overlay, which takes all writes and leaves the backing image
+ * unchanged.
+ */
 export async function createQcow2(
   path: string,
   options: { readonly sizeMiB?: number; readonly backing?: string; readonly backingFormat?: "raw" | "qcow2" },
@@ -40,7 +43,7 @@ export async function createQcow2(
   return path;
 }
 
-/** The hash of the whole disk as the guest sees it (raw images only). */
+/** Returns the SHA-256 of a file. For a raw image, that is the hash of the whole disk as the guest sees it. */
 export function sha256(path: string): string {
   const hash = createHash("sha256");
   const buffer = Buffer.alloc(4 * MIB);
@@ -76,7 +79,7 @@ export function readAt(path: string, offset: number, length: number): Buffer {
 
 export type FixtureFilesystem = "ext4" | "xfs" | "vfat" | "btrfs" | "swap";
 
-/** A filesystem over the whole disk, with a label: somebody's old data. */
+/** Creates a labeled filesystem on the whole disk, to represent someone's old data. */
 export async function makeFilesystem(path: string, filesystem: FixtureFilesystem, label = "OLD-DATA"): Promise<void> {
   const argv: Readonly<Record<FixtureFilesystem, readonly string[]>> = {
     ext4: ["mkfs.ext4", "-q", "-F", "-L", label, path],
@@ -88,20 +91,20 @@ export async function makeFilesystem(path: string, filesystem: FixtureFilesystem
   await runTool(argv[filesystem]);
 }
 
-/** A GPT with one partition of Linux data over the disk. */
+/** Creates a GPT with one Linux data partition that spans the disk. */
 export async function makePartitionTable(path: string): Promise<void> {
   await runTool(["sfdisk", "--quiet", path], "label: gpt\n,,L\n");
 }
 
-/** A filesystem as big as a partition: put where sfdisk put it, 1 MiB into the disk. */
+/** Creates a GPT with one partition, and an ext4 filesystem in it. sfdisk starts the partition 1 MiB into the disk. */
 export async function makeFilesystemInPartition(path: string, sizeMiB: number): Promise<void> {
   await makePartitionTable(path);
   await runTool(["mkfs.ext4", "-q", "-F", "-E", `offset=${MIB}`, path, `${(sizeMiB - 2) * 1024}k`]);
 }
 
 /**
- * Members of a foreign array: valid superblocks that a kernel would assemble at once if it were let. `paths` in the
- * order of their roles; all must have the same size.
+ * Makes the disks members of a foreign array, with valid superblocks that a kernel would assemble if allowed to.
+ * `paths` are in role order, and all disks must have the same size.
  */
 export function makeForeignArray(
   paths: readonly string[],

@@ -1,4 +1,4 @@
-/** The node that tests of a whole life have in common: one machine, its data on a mirror of two disks. */
+/** Node documents and fragments that the life cycle tests share: a single node with its data on a two-disk mirror. */
 export const K0S_UNIT = "k0scontroller.service";
 
 export const MIRRORED_NODE = `role: single
@@ -12,7 +12,7 @@ raid:
     mountPoint: /var/lib/k0s
 `;
 
-/** To be put behind a document; further keys of the add-on may follow it, indented by four. */
+/** An add-on block to append to a document. More keys of the add-on may follow it, indented by four spaces. */
 export const HELLO_ADDON = `addons:
   - name: hello
     chart: site/hello
@@ -21,10 +21,10 @@ export const HELLO_ADDON = `addons:
     repository: { name: site, url: https://charts.example.com }
 `;
 
-/** The same add-on from a repository that `serveCharts` has started. */
+/** Renders the `hello` add-on block with the URL of a repository from `startChartRepository`. */
 export const helloAddonFrom = (url: string): string => HELLO_ADDON.replace("https://charts.example.com", url);
 
-/** A CNI of its own, which GitOps takes over. */
+/** Document blocks for a custom CNI that is handed over to GitOps automatically. */
 export const HANDOVER_BLOCKS = `network:
   cni: custom
   handover: { mode: automatic, stack: site-cni, application: { name: site-cni, namespace: argocd } }
@@ -34,6 +34,8 @@ manifests:
       - name: cni.yaml
         content: "{apiVersion: v1, kind: ConfigMap, metadata: {name: site-cni, namespace: default}, data: {owner: bootstrap}}"
 `;
-/** The folder of its stack: as bootstrap writes it, and where a hand-over keeps it. */
+/**
+ * The directory where the bootstrap writes the CNI stack. A handover moves the stack to `CNI_HANDED_OVER_DIRECTORY`.
+ */
 export const STACK_FOLDER = "/var/lib/k0s/manifests/site-cni";
 export const HANDED_OVER_FOLDER = "/var/lib/k0s/handed-over/site-cni";

@@ -1,4 +1,7 @@
-/** Ethernet frames on a private segment: QEMU's `-netdev socket,mcast=` carries one of them in each datagram. */
+/**
+ * Builds and exchanges Ethernet frames on a private VM LAN. QEMU's `-netdev socket,mcast=` carries one frame per
+ * datagram.
+ */
 import { createSocket, type Socket } from "node:dgram";
 import { GROUP } from "../../../sandbox/qemu/argv.ts";
 
@@ -11,7 +14,7 @@ export const ipOf = (bytes: Buffer): string => [...bytes].join(".");
 export const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
 export const ipBytes = (address: string): Buffer => Buffer.from(address.split(".").map(Number));
 
-/** RFC 1071. */
+/** Computes the Internet checksum (RFC 1071). */
 export function checksum(header: Buffer): number {
   let sum = 0;
   for (let at = 0; at < header.length; at += 2) sum += header.readUInt16BE(at);
@@ -19,13 +22,13 @@ export function checksum(header: Buffer): number {
   return ~sum & 0xffff;
 }
 
-interface Card {
+interface ArpEndpoint {
   readonly mac: string;
   readonly address: string;
 }
 
-/** RFC 826; operation 1 asks all whose the address is, 2 answers one. */
-export function arpFrame(operation: 1 | 2, from: Card, to: Card): Buffer {
+/** Builds an ARP frame (RFC 826). Operation 1 is a broadcast request, and 2 is a unicast reply. */
+export function arpFrame(operation: 1 | 2, from: ArpEndpoint, to: ArpEndpoint): Buffer {
   const frame = Buffer.alloc(60);
   if (operation === 1) frame.fill(0xff, 0, 6);
   else macBytes(to.mac).copy(frame, 0);
@@ -40,7 +43,7 @@ export function arpFrame(operation: 1 | 2, from: Card, to: Card): Buffer {
   return frame;
 }
 
-/** A further card on the segment; what it sends comes back to it as well. */
+/** Opens a socket that acts as another network interface on the LAN. It also receives its own frames. */
 export async function joinSegment(port: number, onFrame: (frame: Buffer) => void): Promise<Socket> {
   const socket = createSocket({ type: "udp4", reuseAddr: true });
   socket.on("message", onFrame);

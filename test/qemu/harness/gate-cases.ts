@@ -1,4 +1,7 @@
-/** The gate's cases on a machine: each baseline is put into its database, and each proposal asked of its live API. */
+/**
+ * Runs the change gate's test cases on a real node: each baseline is written into its database, and each proposal is
+ * sent to its live API as a dry run.
+ */
 import { parseDocument } from "../../../config/load.ts";
 import { mayBeSeveral } from "../../../apply/cluster-content.ts";
 import { type DiffCase, k0sOf } from "../../support/diff-cases.ts";
@@ -9,7 +12,7 @@ export interface Answered {
   readonly body: unknown;
 }
 
-const AT_ONCE = 10;
+const BATCH_SIZE = 10;
 
 const SCRIPT = `
 import { Database } from "bun:sqlite";
@@ -39,28 +42,28 @@ try {
 console.log(JSON.stringify(answers));
 `;
 
-/** A node alone takes no cluster content where there may be other controllers. */
-function bodyOf({ proposal }: DiffCase): unknown {
+/** A node that may have other controllers accepts cluster-wide changes only if the request is marked as coordinated. */
+function buildRequestBody({ proposal }: DiffCase): unknown {
   const { document } = parseDocument(proposal, { nowMs: Date.now() });
   const coordinated = document !== undefined && mayBeSeveral(document);
   return { document: proposal, ...(coordinated ? { coordinated } : {}) };
 }
 
-/** In the order of the cases. The node's own baseline is there again afterwards. */
+/** Returns the responses in the order of the cases. The node's own baseline is restored afterwards. */
 export async function askGate(shell: Shell, cases: readonly DiffCase[]): Promise<readonly Answered[]> {
-  const answers: Answered[] = [];
-  for (let at = 0; at < cases.length; at += AT_ONCE) {
-    const some = cases
-      .slice(at, at + AT_ONCE)
-      .map((one) => ({ baseline: one.baseline, body: bodyOf(one), ...k0sOf(one) }));
+  const responses: Answered[] = [];
+  for (let at = 0; at < cases.length; at += BATCH_SIZE) {
+    const batch = cases
+      .slice(at, at + BATCH_SIZE)
+      .map((testCase) => ({ baseline: testCase.baseline, body: buildRequestBody(testCase), ...k0sOf(testCase) }));
     const script = `cat >/run/.cases.json <<'END'
-${JSON.stringify(some)}
+${JSON.stringify(batch)}
 END
 cat >/run/.cases.js <<'END'
 ${SCRIPT}
 END
 BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /run/.cases.js`;
-    answers.push(...(JSON.parse(await shell.must(script, 300_000)) as readonly Answered[]));
+    responses.push(...(JSON.parse(await shell.must(script, 300_000)) as readonly Answered[]));
   }
-  return answers;
+  return responses;
 }

@@ -1,4 +1,6 @@
-/** A GPT on a disk image, as the kernel reads it (block/partitions/efi.c): both copies, each with its checksums. */
+/**
+ * Reads the GPT of a disk image as the kernel does (block/partitions/efi.c), verifying the checksums of both copies.
+ */
 import { crc32 } from "node:zlib";
 
 export interface GptPartition {
@@ -10,9 +12,12 @@ export interface GptPartition {
 }
 
 export interface Gpt {
-  /** Without it udev reads no names, and a kernel without `gpt` no table. */
+  /**
+   * Whether the protective MBR exists. Without it, udev reads no partition names, and a kernel booted without `gpt`
+   * ignores the table.
+   */
   readonly hasMbr: boolean;
-  /** Each copy only when it is valid. */
+  /** Each copy of the table is present only if it is valid. */
   readonly primary?: readonly GptPartition[];
   readonly backup?: readonly GptPartition[];
 }
@@ -48,7 +53,7 @@ function readCopy(read: Read, lba: number, sectorBytes: number): readonly GptPar
         number: index + 1,
         startBytes: (first ?? 0) * sectorBytes,
         sizeBytes: ((last ?? 0) - (first ?? 0) + 1) * sectorBytes,
-        partUuid: guid(entry.subarray(16, 32)),
+        partUuid: formatGuid(entry.subarray(16, 32)),
         name: entry.toString("utf16le", 56, 128).replace(/\0.*$/s, ""),
       };
     })
@@ -56,7 +61,7 @@ function readCopy(read: Read, lba: number, sectorBytes: number): readonly GptPar
 }
 
 /** The first three groups are little-endian. */
-function guid(bytes: Buffer): string {
+function formatGuid(bytes: Buffer): string {
   const hex = [
     Buffer.from(bytes.subarray(0, 4)).reverse(),
     Buffer.from(bytes.subarray(4, 6)).reverse(),

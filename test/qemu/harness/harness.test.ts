@@ -14,9 +14,9 @@ const directory = mkdtempSync(join(tmpdir(), "corium-harness-"));
 afterAll(() => {
   rmSync(directory, { recursive: true });
 });
-const fresh = (name: string, sizeMiB = 16): string => createRaw(join(directory, name), sizeMiB);
+const createDisk = (name: string, sizeMiB = 16): string => createRaw(join(directory, name), sizeMiB);
 
-const wiring: Wiring = {
+const resources: Wiring = {
   accel: "tcg",
   directory: "/tmp/x",
   consoleLog: "/tmp/x/log",
@@ -24,8 +24,8 @@ const wiring: Wiring = {
   ports: new Map([[7443, 40_001]]),
 };
 
-test("a kernel that the emulator broke is told from one that panics by itself, once, wherever the line is cut", () => {
-  const told = (...chunks: readonly string[]): number => {
+test("reports an emulator fault once, even across chunks, and ignores a genuine kernel panic", () => {
+  const countFaults = (...chunks: readonly string[]): number => {
     let times = 0;
     const socket = new Socket();
     attachSerial(socket, "t", () => (times += 1));
@@ -33,28 +33,30 @@ test("a kernel that the emulator broke is told from one that panics by itself, o
     socket.destroy();
     return times;
   };
-  expect(told("[    1.73] Oops: int3: 00", "00 [#1] PREEMPT\nKernel panic - not syncing: Fatal", "exception")).toBe(1);
-  expect(told("[    1.73] Oops: general protection fault", "\nKernel panic - not syncing: Fatal")).toBe(0);
+  expect(
+    countFaults("[    1.73] Oops: int3: 00", "00 [#1] PREEMPT\nKernel panic - not syncing: Fatal", "exception"),
+  ).toBe(1);
+  expect(countFaults("[    1.73] Oops: general protection fault", "\nKernel panic - not syncing: Fatal")).toBe(0);
   const dump = (flags: string): readonly string[] => [
     "double fault: 0000\nRSP: 0018:ffffd0bd0097bb10 EFL",
     `AGS: ${flags}\n`,
   ];
-  expect(told(...dump("79f39242"))).toBe(1);
-  expect(told(...dump("00010282"), ...dump("00200246"))).toBe(0);
+  expect(countFaults(...dump("79f39242"))).toBe(1);
+  expect(countFaults(...dump("00010282"), ...dump("00200246"))).toBe(0);
 });
 
-describe("QEMU that dies by itself", () => {
+describe("a QEMU crash", () => {
   const start = (name: string, script: string): Promise<unknown> =>
     launchQemu({ name, argv: ["sh", "-c", script], directory, log: join(directory, `${name}.log`), accel: "tcg" });
 
-  test("is told from one that refuses its machine", async () => {
+  test("is distinguished from QEMU rejecting its options", async () => {
     await expect(start("crashes", "kill -SEGV $$")).rejects.toBeInstanceOf(BrokenMachine);
     await expect(start("refuses", "echo no such option >&2; exit 1")).rejects.toThrow(
       /did not start: .*no such option/s,
     );
   });
 
-  test("has its work done on another machine, three in all; what fails otherwise is done once", async () => {
+  test("is retried on up to three VMs in total, while other failures are not retried", async () => {
     const work = async (...outcomes: readonly string[]): Promise<readonly [string, number]> => {
       let machines = 0;
       const again: string[] = [];
@@ -82,7 +84,7 @@ describe("the command line of QEMU", () => {
       ],
       pxe: { file: "http://10.0.2.2:80/boot.ipxe" },
     },
-    wiring,
+    resources,
   ).join(" ");
   test("a comma in a path does not end the option", () => expect(argv).toContain("filename=/tmp/a,,b.raw"));
   test("a pullable disk sits behind a root port", () => expect(argv).toContain("bus=port0"));
@@ -90,12 +92,12 @@ describe("the command line of QEMU", () => {
     expect(argv).toContain("driver=blklogwrites,node-name=log1,file=img1");
     expect(argv).toContain("scsi-hd,id=disk1,drive=log1,serial=B,logical_block_size=4096");
   });
-  test("disks with one log are parts of one image, one after another", () => {
+  test("disks that share a write log are consecutive slices of one image", () => {
     const disks = [
       { serial: "A", sizeMiB: 3 },
       { serial: "B", sizeMiB: 2 },
     ];
-    const sliced = qemuArgv({ name: "t", disks, sharedLog: { path: "/tmp/all.raw", log: "/tmp/w.log" } }, wiring);
+    const sliced = qemuArgv({ name: "t", disks, sharedLog: { path: "/tmp/all.raw", log: "/tmp/w.log" } }, resources);
     const nodes = sliced.filter((word) => word.includes("file=shared,"));
     expect(nodes).toEqual([
       "driver=raw,node-name=img0,file=shared,offset=0,size=3145728,discard=unmap",
@@ -106,32 +108,32 @@ describe("the command line of QEMU", () => {
   test("ports are forwarded on the loopback only", () => expect(argv).toContain("hostfwd=tcp:127.0.0.1:40001-:7443"));
 });
 
-test("with a kernel of its own a machine gives no disk a boot index: QEMU takes 0 for the kernel", () => {
+test("gives no disk a boot index with direct kernel boot, because the kernel takes index 0", () => {
   const disks = [{ serial: "A", bootIndex: 0 }];
-  const direct = qemuArgv({ name: "t", disks, kernel: { path: "/k", append: "" } }, wiring).join(" ");
+  const direct = qemuArgv({ name: "t", disks, kernel: { path: "/k", append: "" } }, resources).join(" ");
   expect(direct).not.toContain("bootindex");
-  expect(qemuArgv({ name: "t", disks }, wiring).join(" ")).toContain(
+  expect(qemuArgv({ name: "t", disks }, resources).join(" ")).toContain(
     "serial=A,logical_block_size=512,physical_block_size=512,bootindex=0",
   );
 });
 
-test("escapes of a terminal vanish, even when cut in two", () => {
+test("strips terminal escapes, even when split across chunks", () => {
   const first = stripTerminal("a\u001b[2J\u001b[1;1Hb\r\nc\u001b[3");
   expect(first).toEqual({ text: "ab\nc", rest: "\u001b[3" });
   expect(stripTerminal(`${first.rest}1md`).text).toBe("d");
 });
 
 test("one changed byte changes a disk's hash", () => {
-  const disk = fresh("hash");
+  const disk = createDisk("hash");
   const before = sha256(disk);
   expect(sha256(disk)).toBe(before);
   writeAt(disk, 12_345_678, new Uint8Array([1]));
   expect(sha256(disk)).not.toBe(before);
 });
 
-testNeeding(["mdadm"], "mdadm takes our superblocks for those of an array", async () => {
+testNeeding(["mdadm"], "mdadm recognizes the generated superblocks as an array", async () => {
   for (const level of [0, 1, 5]) {
-    const members = ["m0", "m1", "m2"].map((name) => fresh(`${level}-${name}`));
+    const members = ["m0", "m1", "m2"].map((name) => createDisk(`${level}-${name}`));
     makeForeignArray(members, { name: "data", level, sizeMiB: 16 });
     for (const [role, path] of members.entries()) {
       const text = await runTool(["mdadm", "--examine", path]);
@@ -145,18 +147,18 @@ testNeeding(["mdadm"], "mdadm takes our superblocks for those of an array", asyn
   }
 });
 
-testNeeding(["mkfs.ext4", "blkid"], "a filesystem over the whole disk is what blkid finds", async () => {
-  const disk = fresh("old");
+testNeeding(["mkfs.ext4", "blkid"], "blkid finds a filesystem that spans the whole disk", async () => {
+  const disk = createDisk("old");
   await makeFilesystem(disk, "ext4");
   expect(await runTool(["blkid", "-p", "-o", "export", disk])).toMatch(/LABEL=OLD-DATA[\s\S]*TYPE=ext4/);
 });
 
-test("the test servers speak http and https and record what was asked", async () => {
+test("the test server serves HTTPS with the test CA and records its requests", async () => {
   const ca = await createTestCa();
   const server = startServer({ tls: await ca.server(), respond: () => new Response("hi") });
   try {
-    const answer = await fetch(`https://127.0.0.1:${server.port}/x`, { tls: { ca: ca.cert } });
-    expect(await answer.text()).toBe("hi");
+    const response = await fetch(`https://127.0.0.1:${server.port}/x`, { tls: { ca: ca.cert } });
+    expect(await response.text()).toBe("hi");
     expect(server.requests).toEqual(["GET /x"]);
     await expect(fetch(`https://127.0.0.1:${server.port}/x`)).rejects.toThrow();
   } finally {

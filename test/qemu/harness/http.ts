@@ -1,10 +1,10 @@
-/** Servers of a test that the guest reaches at 10.0.2.2, and a certificate authority for them. */
+/** Test HTTP servers that guests reach at 10.0.2.2, and a certificate authority for them. */
 import { createAuthority, issue, type Pair } from "../k0s-sim/certificates.ts";
 import { HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
 
 export interface TestServer {
   readonly port: number;
-  /** As the guest reaches it, without a slash at the end. */
+  /** The server's URL as seen by a guest, without a trailing slash. */
   readonly url: string;
   /** Method and path of every request, in order. */
   readonly requests: readonly string[];
@@ -12,9 +12,9 @@ export interface TestServer {
 }
 
 export interface TestServerOptions {
-  /** Files below it are served. */
+  /** The directory whose files are served. */
   readonly directory?: string;
-  /** Comes first; undefined goes on to the folder. */
+  /** A handler that runs first. If it returns undefined, the request is served from `directory`. */
   readonly respond?: (request: Request) => Response | Promise<Response> | undefined;
   readonly tls?: Pair;
   readonly port?: number;
@@ -29,8 +29,8 @@ export function startServer(options: TestServerOptions): TestServer {
     fetch: async (request) => {
       const path = decodeURIComponent(new URL(request.url).pathname);
       requests.push(`${request.method} ${path}`);
-      const own = await options.respond?.(request);
-      if (own !== undefined) return own;
+      const response = await options.respond?.(request);
+      if (response !== undefined) return response;
       if (options.directory === undefined || path.includes("..")) return new Response("not found\n", { status: 404 });
       const file = Bun.file(`${options.directory}${path}`);
       return (await file.exists()) ? new Response(file) : new Response("not found\n", { status: 404 });

@@ -1,9 +1,9 @@
-/** A node seen from inside, through the root shell of a test image: what it keeps, and when it was written. */
+/** Inspects a node from inside through the test image's root shell: its persistent state, and when that was written. */
 import type { Shell } from "../../../sandbox/qemu/shell.ts";
 
 /**
- * Every file and folder that an apply could touch, with mode, size, times and content's hash. A file that was replaced by
- * an equal one shows too: by its own times, and by its folder's.
+ * Lists every file and directory that an apply could touch, with type, mode, size and timestamps. A file that was
+ * replaced by an identical one also shows, through its own and its directory's timestamps.
  */
 export const keptFiles = (shell: Shell): Promise<string> =>
   shell.must(
@@ -13,7 +13,7 @@ export const keptFiles = (shell: Shell): Promise<string> =>
      done | sort`,
   );
 
-/** Path and SHA-256 of each file below /etc that is kept: of the copy on the state partition as well. */
+/** Lists the path and SHA-256 of each persistent file under /etc, and of its copy on the state partition. */
 export const contentOfFiles = (shell: Shell): Promise<string> =>
   shell.must(
     `find /etc/corium /etc/k0s /etc/systemd/system /etc/mdadm/mdadm.conf.d /var/lib/corium/etc -type f \\
@@ -23,7 +23,7 @@ export const contentOfFiles = (shell: Shell): Promise<string> =>
 export interface UnitRun {
   readonly activeState: string;
   readonly mainPid: number;
-  /** Since boot; the same as long as nobody restarts it. */
+  /** The start time in microseconds since boot. It changes only when the unit restarts. */
   readonly startedAtUs: number;
   readonly restarts: number;
 }
@@ -46,7 +46,7 @@ export interface Kept {
   readonly baseline: { readonly document_id: number; readonly input_hash: string; readonly at_ms: number } | null;
   readonly journal: readonly { readonly step_id: string; readonly is_closed: number }[];
   readonly owned: readonly { readonly kind: string; readonly name: string; readonly uuid: string }[];
-  /** Rows of the append-only table that tell of operations. */
+  /** The number of operation rows in the append-only `entries` table. */
   readonly operationEntries: number;
 }
 
@@ -62,7 +62,7 @@ console.log(JSON.stringify({
 }));
 `;
 
-/** Rows of the database. The image has no sqlite3, but corium is a runtime as well. */
+/** Reads rows from the node's database. The query runs as a script, because the corium binary is also a Bun runtime. */
 export async function readDatabase(shell: Shell): Promise<Kept> {
   const text = await shell.must(
     `cat >/run/.query.js <<'END'
@@ -74,8 +74,8 @@ BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /
 }
 
 /**
- * As if a time server had answered (systemd-timesyncd(8)): a site has one, the machines of the tests have none, and each
- * first boot would wait its two minutes. Until then bootstrap waits before it changes anything.
+ * Marks the clock as synchronized, as if an NTP server had responded (systemd-timesyncd(8)). Test VMs have no NTP
+ * server, so each first boot would otherwise wait two minutes before it changes anything.
  */
 export const synchronizeClock = (shell: Shell): Promise<string> =>
   shell.must(
@@ -84,6 +84,6 @@ export const synchronizeClock = (shell: Shell): Promise<string> =>
     300_000,
   );
 
-/** Switches a fault of the stand-in on (k0s-sim/stand-in.ts); a reboot switches it off: it is not kept. */
+/** Turns on a fault in the simulator (k0s-sim/simulator.ts). The fault is not persistent, so a reboot turns it off. */
 export const setFault = (shell: Shell, fault: string, content = ""): Promise<string> =>
   shell.must(`mkdir -p /etc/k0s/sim-faults && printf %s '${content}' >/etc/k0s/sim-faults/${fault}`);

@@ -1,6 +1,6 @@
 /**
- * A disk that the test image installed itself to and that never booted: installing takes a minute or two, so it is done
- * once per image. Tests boot overlays of it; each makes its own claim code, and all share the API's key.
+ * Provides a disk on which the test image is installed but has never booted. Installing takes a minute or two, so it is
+ * done once per image. Tests boot overlays of the disk; each generates its own claim code, but all share the API's key.
  */
 import { createHash } from "node:crypto";
 import {
@@ -19,117 +19,124 @@ import { FIXED_ADDRESSES, liveBoot, type TestImage } from "./image.ts";
 import type { DiskOptions } from "../../../sandbox/qemu/options.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 
-const awaiting = (install: string): string => `api: { enabled: true, awaitConfig: true }\ninstall: ${install}\n`;
-/** The document of the disk that most tests start from; it wipes nothing. */
-export const INSTALL_DOCUMENT = awaiting("{ disk: { serial: system } }");
+const renderInstallDocument = (install: string): string =>
+  `api: { enabled: true, awaitConfig: true }\ninstall: ${install}\n`;
+/** The document that installs the disk from which most tests start. It wipes nothing. */
+export const INSTALL_DOCUMENT = renderInstallDocument("{ disk: { serial: system } }");
 
-interface Kind {
-  /** The name of the cache's folder. */
+interface InstallLayout {
+  /** The name prefix of the cache directory. */
   readonly name: string;
-  /** What the system boots with until it is claimed: it waits for a document through the API. */
+  /**
+   * The document that the system boots with until it is claimed. It makes the node wait for a full document through the
+   * API.
+   */
   readonly document: string;
-  /** By serial. */
+  /** The serial numbers of the disks. */
   readonly disks: readonly string[];
 }
 
-const single: Kind = { name: "installed", document: INSTALL_DOCUMENT, disks: ["system"] };
-const pair: Kind = {
+const single: InstallLayout = { name: "installed", document: INSTALL_DOCUMENT, disks: ["system"] };
+const pair: InstallLayout = {
   name: "mirrored",
-  document: awaiting("{ disk: { serial: first }, mirror: { serial: second } }"),
+  document: renderInstallDocument("{ disk: { serial: first }, mirror: { serial: second } }"),
   disks: ["first", "second"],
 };
 const SIZE_MIB = 6144;
 const INSTALL_TIMEOUT_MS = 900_000;
-/** A few, so that two trees and a run that is under way keep theirs. */
-const KEPT = 3;
+/** Several installations stay cached, so that two source trees and a run in progress do not evict each other's. */
+const CACHED_INSTALLS_KEPT = 3;
 
 export interface Installation {
-  /** The log of the system disk, blank before. */
+  /** The write log of the system disk, which was blank before. */
   readonly log: string;
-  /** The log of a disk beside it that no document names. */
+  /** The write log of a second disk that no document mentions. */
   readonly bystanderLog: string;
   readonly sizeBytes: number;
 }
 
-/** What that installation wrote, write by write. */
+/** Returns the logs of every write that the cached installation made. */
 export async function installationLog(image: TestImage): Promise<Installation> {
-  const folder = await installedFolder(image, single);
-  const log = join(folder, "writes.log");
-  return { log, bystanderLog: join(folder, "bystander.log"), sizeBytes: SIZE_MIB * 1024 * 1024 };
+  const installDirectory = await ensureInstalled(image, single);
+  const log = join(installDirectory, "writes.log");
+  return { log, bystanderLog: join(installDirectory, "bystander.log"), sizeBytes: SIZE_MIB * 1024 * 1024 };
 }
 
-/** The qcow2 image, never to be written. */
+/** Returns the path of the cached installed disk, a qcow2 image that must never be written to. */
 export const installedDisk = async (image: TestImage): Promise<string> =>
-  imageOf(await installedFolder(image, single), "system");
+  diskImagePath(await ensureInstalled(image, single), "system");
 
-const imageOf = (folder: string, serial: string): string =>
-  join(folder, serial === "system" ? "disk.qcow2" : `${serial}.qcow2`);
+const diskImagePath = (installDirectory: string, serial: string): string =>
+  join(installDirectory, serial === "system" ? "disk.qcow2" : `${serial}.qcow2`);
 
-/** Whoever comes first makes it; it appears whole or not at all. */
-async function installedFolder(image: TestImage, kind: Kind): Promise<string> {
+/**
+ * Returns the cache directory of an installation, and installs first if it is missing. The directory appears
+ * atomically.
+ */
+async function ensureInstalled(image: TestImage, layout: InstallLayout): Promise<string> {
   const images = dirname(dirname(image.iso));
-  const key = await identityOf(image, kind);
-  const directory = join(images, `${kind.name}-${key}`);
+  const key = await computeCacheKey(image, layout);
+  const directory = join(images, `${layout.name}-${key}`);
   if (existsSync(directory)) return directory;
   mkdirSync(images, { recursive: true });
   const work = mkdtempSync(join(images, ".installing-"));
   try {
-    await install(image, kind, work);
+    await install(image, layout, work);
     try {
       renameSync(work, directory);
     } catch (error) {
-      // Somebody else was faster.
+      // Another process may have finished the same installation first.
       if (!existsSync(directory)) throw error;
     }
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
-  dropOld(images, kind);
+  pruneCache(images, layout);
   return directory;
 }
 
-/** An overlay of the installed disk in `directory`, as the machine's first disk. */
+/** Creates an overlay of the installed disk in `directory`, to be used as a VM's boot disk. */
 export async function installedSystem(image: TestImage, directory: string): Promise<DiskOptions> {
   const path = join(directory, "system.qcow2");
   await createQcow2(path, { backing: await installedDisk(image), backingFormat: "qcow2" });
   return { serial: "system", path, format: "qcow2", bootIndex: 0 };
 }
 
-/** Overlays of the two disks of a mirrored system in `directory`; the first one boots first. */
+/** Creates overlays of a mirrored system's two disks in `directory`. The first disk boots first. */
 export async function installedPair(image: TestImage, directory: string): Promise<readonly [DiskOptions, DiskOptions]> {
-  const folder = await installedFolder(image, pair);
+  const installDirectory = await ensureInstalled(image, pair);
   mkdirSync(directory, { recursive: true });
   const overlay = async (serial: string, bootIndex: number): Promise<DiskOptions> => {
     const path = join(directory, `${serial}.qcow2`);
-    await createQcow2(path, { backing: imageOf(folder, serial), backingFormat: "qcow2" });
+    await createQcow2(path, { backing: diskImagePath(installDirectory, serial), backingFormat: "qcow2" });
     return { serial, path, format: "qcow2", bootIndex };
   };
   return [await overlay("first", 0), await overlay("second", 1)];
 }
 
-async function identityOf(image: TestImage, kind: Kind): Promise<string> {
-  const hash = createHash("sha256").update(JSON.stringify([kind.document, SIZE_MIB, FIXED_ADDRESSES]));
+async function computeCacheKey(image: TestImage, layout: InstallLayout): Promise<string> {
+  const hash = createHash("sha256").update(JSON.stringify([layout.document, SIZE_MIB, FIXED_ADDRESSES]));
   for (const path of [image.iso, join(image.pxe, "boot.ipxe"), join(image.pxe, "initrd")]) {
     for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
   }
   return hash.digest("hex").slice(0, 16);
 }
 
-async function install(image: TestImage, kind: Kind, folder: string): Promise<void> {
-  const images = kind.disks.map((serial) => imageOf(folder, serial));
+async function install(image: TestImage, layout: InstallLayout, installDirectory: string): Promise<void> {
+  const images = layout.disks.map((serial) => diskImagePath(installDirectory, serial));
   for (const path of images) await createQcow2(path, { sizeMiB: SIZE_MIB });
   const disks: readonly DiskOptions[] =
-    kind === pair
+    layout === pair
       ? pair.disks.map((serial, at): DiskOptions => ({ serial, path: images[at] ?? "", format: "qcow2" }))
       : [
-          { serial: "system", path: images[0] ?? "", format: "qcow2", writeLog: join(folder, "writes.log") },
-          { serial: "bystander", sizeMiB: 16, writeLog: join(folder, "bystander.log") },
+          { serial: "system", path: images[0] ?? "", format: "qcow2", writeLog: join(installDirectory, "writes.log") },
+          { serial: "bystander", sizeMiB: 16, writeLog: join(installDirectory, "bystander.log") },
         ];
-  const name = kind === pair ? "install-mirror" : "install";
+  const name = layout === pair ? "install-mirror" : "install";
   await withVm(
-    { name, memoryMiB: 1536, disks, isRebootExit: true, ...liveBoot(image, { document: kind.document }) },
+    { name, memoryMiB: 1536, disks, isRebootExit: true, ...liveBoot(image, { document: layout.document }) },
     async (vm) => {
-      // A bootstrap that failed does not restart the machine, and a kernel that panicked says something else.
+      // This line proves success: a failed bootstrap does not reboot, and a kernel panic prints something else.
       await vm.console.expect(/reboot: Restarting system/, INSTALL_TIMEOUT_MS);
       await vm.waitExit(120_000);
     },
@@ -137,13 +144,13 @@ async function install(image: TestImage, kind: Kind, folder: string): Promise<vo
   for (const path of images) await runTool(["qemu-img", "check", "-q", path]);
 }
 
-function dropOld(images: string, kind: Kind): void {
+function pruneCache(images: string, layout: InstallLayout): void {
   const all = readdirSync(images)
-    .filter((name) => name.startsWith(`${kind.name}-`))
+    .filter((name) => name.startsWith(`${layout.name}-`))
     .map((name) => ({ name, atMs: statSync(join(images, name)).mtimeMs }))
     .toSorted((a, b) => b.atMs - a.atMs);
-  // What a killed run left in the middle.
+  // Removes the work directories of killed runs.
   for (const name of readdirSync(images).filter((each) => each.startsWith(".installing-")))
     if (Date.now() - statSync(join(images, name)).mtimeMs > 3_600_000) rmSync(join(images, name), { recursive: true });
-  for (const { name } of all.slice(KEPT)) rmSync(join(images, name), { recursive: true, force: true });
+  for (const { name } of all.slice(CACHED_INSTALLS_KEPT)) rmSync(join(images, name), { recursive: true, force: true });
 }

@@ -1,4 +1,7 @@
-/** An installed system and blank disks beside it, cut out of one image so that one log has the writes of all of them. */
+/**
+ * An installed system disk and blank disks, sliced from one image so that a single log records the writes to all of
+ * them.
+ */
 import { join } from "node:path";
 import { createQcow2, runTool } from "./disk.ts";
 import type { TestImage } from "./image.ts";
@@ -9,13 +12,16 @@ const MIB = 1024 * 1024;
 
 export interface LoggedDisks {
   readonly log: string;
-  /** Raw, as all disks were before. */
+  /** The path of a raw image with the initial content of all disks. */
   readonly base: string;
-  /** The system's first. */
+  /** The disks' positions in the image, starting with the system disk. */
   readonly disks: readonly { readonly serial: string; readonly offsetBytes: number; readonly sizeBytes: number }[];
 }
 
-/** `machine` is for one start: each begins the log anew. */
+/**
+ * Creates the shared image. The returned `machine` options are for one VM start only, because each start truncates the
+ * log.
+ */
 export async function logDisks(
   image: TestImage,
   directory: string,

@@ -1,4 +1,4 @@
-/** The first boot of an installed node with its data on a mirror, every write of all its disks in one log. */
+/** Records all disk writes of an installed node's first boot, with its data on a mirror, in one log. */
 import { MIRRORED_NODE } from "./documents.ts";
 import type { TestImage } from "./image.ts";
 import { synchronizeClock } from "./inside.ts";
@@ -6,7 +6,7 @@ import { logDisks, type LoggedDisks } from "./logged-disks.ts";
 import { openOperator } from "../../../sandbox/qemu/node.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 
-/** In the order of their places in the image, behind the system. */
+/** These disks follow the system disk in the image, in this order. */
 const DISKS = [
   { serial: "data-a", sizeMiB: 512 },
   { serial: "data-b", sizeMiB: 512 },

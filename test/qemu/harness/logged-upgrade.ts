@@ -1,4 +1,4 @@
-/** One upgrade of a node in service to the next release, every write of all its disks in one log. */
+/** Records all disk writes of a node's upgrade to the next release in one log. */
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Slot } from "../../../boot/bootenv.ts";
@@ -12,36 +12,39 @@ import { buildRelease, NEXT } from "./releases.ts";
 import { DATA_DISKS, SYSCTLS, upgradedNode } from "./upgraded-node.ts";
 import { loggedSoFar } from "./write-log.ts";
 
-/** A release as its build made it, and the file that it renders in its own way. */
+/** The build artifacts of a release, and the sysctl file that this release renders. */
 export interface Built {
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
-  /** SHA-256, by name. */
+  /** The SHA-256 of each boot file, by name. */
   readonly bootFiles: Readonly<Record<string, string>>;
   readonly sysctls: string;
 }
 
 export interface LoggedUpgrade extends LoggedDisks {
-  /** The entries before this one are of the first boot. */
+  /** The index of the upgrade's first log entry. Earlier entries belong to the first boot. */
   readonly beganAt: number;
-  /** From A to B. */
+  /** The release in each slot. The upgrade goes from A to B. */
   readonly slots: Readonly<Record<Slot, Built>>;
   readonly belongings: object;
-  /** A copy of the operator's store, and the port that it knows the node by. */
+  /** The path of a copy of the operator's store, and the node's port in that store. */
   readonly store: string;
   readonly port: number;
 }
 
-/** `directory` keeps it, and one that is there already is taken: no two upgrades write the same. */
+/**
+ * Records an upgrade in `directory`, or reuses the recording that is already there, because no two upgrades produce the
+ * same writes.
+ */
 export async function loggedUpgrade(directory: string): Promise<LoggedUpgrade> {
   const path = join(directory, "upgrade.json");
   mkdirSync(directory, { recursive: true });
-  if (!existsSync(path)) writeFileSync(path, JSON.stringify(await record(directory)));
+  if (!existsSync(path)) writeFileSync(path, JSON.stringify(await recordUpgrade(directory)));
   return JSON.parse(readFileSync(path, "utf8")) as LoggedUpgrade;
 }
 
-async function record(directory: string): Promise<LoggedUpgrade> {
+async function recordUpgrade(directory: string): Promise<LoggedUpgrade> {
   const image = await testImage();
   const { logged, machine } = await logDisks(image, directory, DATA_DISKS);
   const { node, start, run, cctl, belongings, told } = upgradedNode(
@@ -50,12 +53,12 @@ async function record(directory: string): Promise<LoggedUpgrade> {
   try {
     const [next] = await Promise.all([buildRelease(directory, "0.4.0-dev", { edits: NEXT }), start()]);
     const before = await belongings();
-    const A = builtOf(image, await run(`cat ${SYSCTLS} && sync`));
-    const [beganAt, beganMs] = [loggedSoFar(logged.log), performance.now()];
+    const A = describeRelease(image, await run(`cat ${SYSCTLS} && sync`));
+    const [beganAt, startedMs] = [loggedSoFar(logged.log), performance.now()];
     const upgraded = await cctl("upgrade", next.path, "--yes");
     if (upgraded.exitCode !== 0) throw new Error(await told(upgraded));
-    sayTimes(performance.now() - beganMs, await node.operations());
-    const B = builtOf({ pxe: join(dirname(next.path), "pxe") }, await run(`cat ${SYSCTLS} && sync`));
+    printTimings(performance.now() - startedMs, await node.operations());
+    const B = describeRelease({ pxe: join(dirname(next.path), "pxe") }, await run(`cat ${SYSCTLS} && sync`));
     const store = join(directory, "store");
     cpSync(join(node.operator.directory, "store"), store, { recursive: true });
     return { ...logged, beganAt, slots: { A, B }, belongings: before, store, port: node.port };
@@ -64,19 +67,19 @@ async function record(directory: string): Promise<LoggedUpgrade> {
   }
 }
 
-function builtOf(image: Pick<TestImage, "pxe">, sysctls: string): Built {
+function describeRelease(image: Pick<TestImage, "pxe">, sysctls: string): Built {
   const { version, rootHash, hashOffsetBytes } = imageFacts(image);
   const bootFiles = Object.fromEntries(["vmlinuz", "initrd"].map((name) => [name, sha256(join(image.pxe, name))]));
   return { version, rootHash, hashOffsetBytes, bootFiles, sysctls };
 }
 
-/** Figures for docs/benchmarks.md; no test depends on them. */
-function sayTimes(wholeMs: number, operations: readonly Operation[]): void {
-  const say = (what: string, ms: number) => process.stdout.write(`${what}: ${(ms / 1000).toFixed(1)} s\n`);
-  say("cctl upgrade", wholeMs);
+/** Prints timings for docs/benchmarks.md. No test depends on them. */
+function printTimings(totalMs: number, operations: readonly Operation[]): void {
+  const print = (what: string, ms: number) => process.stdout.write(`${what}: ${(ms / 1000).toFixed(1)} s\n`);
+  print("cctl upgrade", totalMs);
   for (const { kind, createdAtMs, endedAtMs = NaN, steps } of operations.toReversed()) {
     if (kind !== "stage" && kind !== "upgrade") continue;
-    say(`  ${kind}`, endedAtMs - createdAtMs);
-    for (const step of steps) say(`    ${step.id}`, (step.endedAtMs ?? NaN) - (step.startedAtMs ?? NaN));
+    print(`  ${kind}`, endedAtMs - createdAtMs);
+    for (const step of steps) print(`    ${step.id}`, (step.endedAtMs ?? NaN) - (step.startedAtMs ?? NaN));
   }
 }

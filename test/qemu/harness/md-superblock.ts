@@ -1,6 +1,6 @@
 /**
- * Pure: the superblock of an md member, version 1 (linux/raid/md_p.h, `struct mdp_superblock_1`). The kernel of a
- * build machine may have no md, so arrays of somebody else can't be made there with mdadm.
+ * Builds the version 1 superblock of an md member (`struct mdp_superblock_1` in linux/raid/md_p.h), without I/O. The
+ * build host's kernel may lack md, so tests cannot create foreign arrays with mdadm.
  */
 export interface MdMember {
   /** `host:name`, at most 32 bytes. */
@@ -14,7 +14,10 @@ export interface MdMember {
   /** Seconds since 1970. Default: a day in 2024. */
   readonly createdAt?: number;
   readonly events?: number;
-  /** Where it stands: 1.0 near the end, 1.1 at the start, 1.2 (default) 4 KiB into the device. */
+  /**
+   * The metadata version, which sets the superblock's position: 1.0 near the end, 1.1 at the start, 1.2 (default) 4 KiB
+   * into the device.
+   */
   readonly version?: "1.0" | "1.1" | "1.2";
 }
 
@@ -23,23 +26,23 @@ const DATA_OFFSET = 2048n;
 const CLEAN = 0xffffffffffffffffn;
 const MAX_DEV = 128;
 
-/** Where the superblock stands, in bytes from the start of the device. */
+/** Returns the superblock's offset in bytes from the start of the device. */
 export function mdSuperblockOffset({ version, deviceBytes }: Pick<MdMember, "version" | "deviceBytes">): number {
   if (version === "1.1") return 0;
   return version === "1.0" ? Math.floor((Math.floor(deviceBytes / 512) - 16) / 8) * 4096 : 4096;
 }
 
-/** The bytes to write there. */
+/** Returns the superblock bytes to write at `mdSuperblockOffset`. */
 export function mdSuperblock(member: MdMember): Buffer {
   const block = Buffer.alloc(256 + MAX_DEV * 2);
   const sectors = BigInt(Math.floor(member.deviceBytes / 512));
   const isStriped = member.level === 0 || member.level >= 4;
   const chunkSectors = isStriped ? 1024 : 0;
   const superSector = BigInt(mdSuperblockOffset(member) / 512);
-  // With the superblock at the end the data begin at the start.
+  // If the superblock is at the end, the data starts at offset 0.
   const dataOffset = member.version === "1.0" ? 0n : DATA_OFFSET;
   const usable = member.version === "1.0" ? superSector : sectors - DATA_OFFSET;
-  // Whole chunks, as mdadm rounds.
+  // mdadm rounds the size down to whole chunks.
   const unit = BigInt(Math.max(chunkSectors, 2));
   const dataSectors = (usable / unit) * unit;
   const createdAt = BigInt(member.createdAt ?? 1_718_000_000);
@@ -69,7 +72,7 @@ export function mdSuperblock(member: MdMember): Buffer {
   return block;
 }
 
-/** The sum of all 32-bit words, its carries folded back once; the checksum's own field counts as 0. */
+/** Sums all 32-bit words and folds the carry back in once. The checksum field itself counts as 0. */
 export function checksum(block: Buffer): number {
   let sum = 0n;
   for (let at = 0; at + 4 <= block.length; at += 4) if (at !== 216) sum += BigInt(block.readUInt32LE(at));

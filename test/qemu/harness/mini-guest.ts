@@ -1,6 +1,6 @@
 /**
- * A kernel and a busybox of Debian, to prove the harness without the image: boots in seconds, prints `mini guest
- * ready` on ttyS0 and has the root shell on ttyS1.
+ * A minimal guest of Debian's kernel and busybox, for testing the harness without the Corium image. It boots in
+ * seconds, prints `mini guest ready` on ttyS0, and has a root shell on ttyS1.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
@@ -15,7 +15,7 @@ export interface MiniGuest {
 
 const CACHE = join(import.meta.dir, "../../../out/cache/mini-guest");
 
-/** Absent ones are built into the kernel. */
+/** Modules that are missing from the package are built into the kernel. */
 const MODULES = [
   ..."virtio virtio_ring virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk".split(" "),
   ..."scsi_common scsi_mod virtio_scsi crc64 crc-t10dif crc64-rocksoft t10-pi sd_mod".split(" "),
@@ -66,10 +66,10 @@ async function build(guest: MiniGuest): Promise<void> {
   for (const path of (await run(["find", "root", "-name", "*.ko"], work)).trim().split("\n"))
     modules.set(path.replace(/^.*\/(.*)\.ko$/, "$1"), join(work, path));
   const present = MODULES.filter((name) => modules.has(name));
-  const folder = (path: string): CpioEntry => ({ path, mode: 0o40755 });
+  const directoryEntry = (path: string): CpioEntry => ({ path, mode: 0o40755 });
   const busybox = ["bin/busybox", "usr/bin/busybox"].map((path) => join(work, "root", path)).find(existsSync) ?? "";
   const entries: CpioEntry[] = [
-    ...["bin", "dev", "proc", "sys", "run", "modules"].map(folder),
+    ...["bin", "dev", "proc", "sys", "run", "modules"].map(directoryEntry),
     { path: "dev/console", mode: 0o20600, device: [5, 1] },
     { path: "bin/busybox", mode: 0o100755, content: readFileSync(busybox) },
     { path: "init", mode: 0o100755, content: INIT },
@@ -82,7 +82,7 @@ async function build(guest: MiniGuest): Promise<void> {
   ];
   mkdirSync(CACHE, { recursive: true });
   renameSync(join(boot, image), guest.path);
-  // Last, by rename: its presence says that the guest is whole.
+  // The initrd is written last and by rename, because its presence marks the guest as complete.
   writeFileSync(`${guest.initrd}.new`, gzipSync(cpio(entries)));
   renameSync(`${guest.initrd}.new`, guest.initrd);
   rmSync(work, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-/** An upgrade that has no way back, on a system of two disks. */
+/** Tests an upgrade to the next Kubernetes minor version, which cannot be rolled back, on a mirrored system. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import { testImage } from "./image.ts";
@@ -11,14 +11,17 @@ import { withVm } from "../../../sandbox/qemu/vm.ts";
 
 export async function mirroredToNextMinor(directory: string): Promise<void> {
   const name = "upgrade-mirrored";
-  const folder = join(directory, name);
-  const [first, second] = await installedPair(await testImage(), folder);
-  const data = await dataDisks(folder);
+  const nodeDirectory = join(directory, name);
+  const [first, second] = await installedPair(await testImage(), nodeDirectory);
+  const data = await dataDisks(nodeDirectory);
   const { node, start, cctl, status, belongings, told } = upgradedNode(
     await openNodeOn({ name, disks: [first, second, ...data] }, await openOperator()),
   );
   try {
-    const [next] = await Promise.all([buildRelease(folder, "0.5.0-dev", { edits: [...NEXT, ...NEXT_K0S] }), start()]);
+    const [next] = await Promise.all([
+      buildRelease(nodeDirectory, "0.5.0-dev", { edits: [...NEXT, ...NEXT_K0S] }),
+      start(),
+    ]);
     const before = await belongings();
     const upgraded = await cctl("upgrade", next.path, "--kubernetes", "--yes");
     expect(upgraded.exitCode, await told(upgraded)).toBe(0);
@@ -29,8 +32,11 @@ export async function mirroredToNextMinor(directory: string): Promise<void> {
     });
     await node.operator.must(["backup", "fetch", "node1", "--file", "before.age"], SLOW_MS);
     expect(await node.operator.must(["backup", "check", "before.age"])).toContain("v1.36.");
-    const back = await cctl("rollback", "--yes");
-    expect([back.exitCode, back.stderr]).toEqual([1, expect.stringContaining("can't be trusted with a datastore")]);
+    const rollback = await cctl("rollback", "--yes");
+    expect([rollback.exitCode, rollback.stderr]).toEqual([
+      1,
+      expect.stringContaining("can't be trusted with a datastore"),
+    ]);
   } finally {
     await node.close();
   }

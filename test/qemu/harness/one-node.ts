@@ -1,6 +1,6 @@
 /**
- * One machine through its life as a node: an overlay of the installed disk, claimed as `node1` when it is first switched on,
- * cut and switched on again off the same disks.
+ * Runs one VM through its life as a node. It boots an overlay of the installed disk, is claimed as `node1` on first
+ * power-on, and can lose power and restart from the same disks.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,44 +16,44 @@ import type { Serial } from "../../../sandbox/qemu/serial.ts";
 import type { Shell } from "../../../sandbox/qemu/shell.ts";
 import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
-const BOOT_MS = 600_000;
-const SERVICE_MS = 900_000;
-const SLOW_MS = 600_000;
+const BOOT_TIMEOUT_MS = 600_000;
+const IN_SERVICE_LIMIT_MS = 900_000;
+const POLL_TIMEOUT_MS = 600_000;
 
 export interface OneNode {
   readonly operator: Operator;
-  /** The port of its API, on this machine; the same at each start: cctl knows the node by it. */
+  /** The host port of the node's API. It stays the same across starts, because cctl identifies the node by it. */
   readonly port: number;
-  /** Throws while it is switched off. */
+  /** The root shell. Accessing it throws while the node is powered off. */
   readonly shell: Shell;
   readonly console: Serial;
-  /** Until it is in service; with a document it is claimed and given that one. */
+  /** Powers the node on and waits until it is in service. If a document is given, the node is claimed with it first. */
   readonly switchOn: (document?: string) => Promise<NodeAnswer>;
-  /** Switches it on for the first time and claims it: it waits for a document. */
+  /** Powers the node on for the first time and claims it. It then waits for a document. */
   readonly claim: () => Promise<void>;
-  /** Power off at once: what it had not yet sent to its disks is lost. */
+  /** Cuts the power. Writes that the guest had not yet sent to its disks are lost. */
   readonly cut: () => Promise<void>;
-  /** Pulls the cable of a card, or plugs it in. */
+  /** Connects or disconnects a network interface's link. */
   readonly setLink: Vm["setLink"];
-  /** A document in the operator's folder: its path. */
+  /** Writes a file into the operator's directory and returns its path. */
   readonly file: (name: string, text: string) => string;
-  /** The newest first. */
+  /** Lists the node's operations, newest first. */
   readonly operations: () => Promise<readonly Operation[]>;
-  /** As `until`, for as long as an emulated machine may take. */
-  readonly until: <T>(what: string, look: () => Promise<T | undefined | false>) => Promise<T>;
+  /** Polls like `until`, with a timeout that suits an emulated VM. */
+  readonly until: <T>(what: string, probe: () => Promise<T | undefined | false>) => Promise<T>;
   readonly close: () => Promise<void>;
 }
 
-type Machine = Pick<VmOptions, "name" | "disks" | "cards" | "sharedLog" | "canWatchdogReset">;
+type NodeVmOptions = Pick<VmOptions, "name" | "disks" | "cards" | "sharedLog" | "canWatchdogReset">;
 
-/** A node that is not switched on yet. `disks`: beside the system's. */
-export async function openOneNode(image: TestImage, { disks = [], ...options }: Machine): Promise<OneNode> {
+/** Creates a node that is powered off. `disks` are attached in addition to the system disk. */
+export async function openOneNode(image: TestImage, { disks = [], ...options }: NodeVmOptions): Promise<OneNode> {
   const operator = await openOperator();
   return openNodeOn({ ...options, disks: [await installedSystem(image, operator.directory), ...disks] }, operator);
 }
 
-/** The same on disks that have a system already. Closing it disposes of the operator. */
-export async function openNodeOn(options: Machine, operator: Operator): Promise<OneNode> {
+/** Creates a powered-off node from disks that already hold a system. Closing it also disposes of the operator. */
+export async function openNodeOn(options: NodeVmOptions, operator: Operator): Promise<OneNode> {
   const { name } = options;
   const machine = {
     ...options,
@@ -68,9 +68,9 @@ export async function openNodeOn(options: Machine, operator: Operator): Promise<
   };
   const start = async (isClaiming: boolean, document?: string): Promise<void> => {
     running = await startVm(machine);
-    // Nothing is typed on the shell's port before the console is up: GRUB would read it.
-    if (isClaiming) await operator.enroll(running, "node1", BOOT_MS, document);
-    await running.shell.waitReady(BOOT_MS);
+    // Nothing may be sent to the shell's port before the console is up, because GRUB would read it.
+    if (isClaiming) await operator.enroll(running, "node1", BOOT_TIMEOUT_MS, document);
+    await running.shell.waitReady(BOOT_TIMEOUT_MS);
     await synchronizeClock(running.shell);
   };
   return {
@@ -84,7 +84,7 @@ export async function openNodeOn(options: Machine, operator: Operator): Promise<
     },
     switchOn: async (document) => {
       await start(document !== undefined, document);
-      return operator.waitInService("node1", SERVICE_MS);
+      return operator.waitInService("node1", IN_SERVICE_LIMIT_MS);
     },
     claim: () => start(true),
     setLink: (isUp, card) => vm().setLink(isUp, card),
@@ -99,11 +99,11 @@ export async function openNodeOn(options: Machine, operator: Operator): Promise<
       return path;
     },
     operations: async () => {
-      const ran = await operator.cctl(["operations", "node1", "--output", "json"], 60_000);
-      if (ran.exitCode !== 0) return [];
-      return (JSON.parse(ran.stdout) as { readonly operations: readonly Operation[] }).operations;
+      const result = await operator.cctl(["operations", "node1", "--output", "json"], 60_000);
+      if (result.exitCode !== 0) return [];
+      return (JSON.parse(result.stdout) as { readonly operations: readonly Operation[] }).operations;
     },
-    until: (what, look) => until(what, look, { limitMs: SLOW_MS, everyMs: 1500 }),
+    until: (what, probe) => until(what, probe, { limitMs: POLL_TIMEOUT_MS, everyMs: 1500 }),
     close: async () => {
       await running?.stop();
       operator.dispose();

@@ -1,4 +1,7 @@
-/** Other releases than this tree's, for upgrades: built from a changed copy of it, and signed with the same development key. */
+/**
+ * Builds other releases for upgrade tests from a modified copy of this source tree, signed with the same development
+ * key.
+ */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { RENDER_VERSION } from "../../../apply/render-version.ts";
@@ -14,9 +17,9 @@ import { runTool } from "./disk.ts";
 const repository = join(import.meta.dir, "../../..");
 
 export interface Changes {
-  /** File of the source, a text in it, and what stands there instead. */
+  /** Source edits, each as a file, the text to find, and its replacement. */
   readonly edits?: readonly (readonly [string, string, string])[];
-  /** Files of the image, by path; those that begin with `#!` are programs. */
+  /** Files to add to the image, by path. Those that start with `#!` are made executable. */
   readonly files?: Readonly<Record<string, string>>;
 }
 
@@ -27,26 +30,33 @@ export interface Bundle {
 
 const NEXT_TABLE = "CREATE TABLE of_the_next_release (n INTEGER) STRICT";
 
-/** The migration of the next release, and these after it: a node that failed a trial has kept that one's number. */
-export function withMigrations(...more: readonly string[]): readonly [string, string, string] {
-  const added = [NEXT_TABLE, ...more].map((sql, at) => ({ ...MIGRATIONS[0], number: MIGRATIONS.length + at + 1, sql }));
-  const given = "migrations: readonly Migration[] =";
-  return ["state/migrate.ts", `${given} MIGRATIONS`, `${given} [...MIGRATIONS, ...${JSON.stringify(added)}]`];
+/**
+ * Returns a source edit that adds the next release's migration, followed by `extraSql`. That migration always comes
+ * first because a node that failed a trial has kept its number.
+ */
+export function withMigrations(...extraSql: readonly string[]): readonly [string, string, string] {
+  const added = [NEXT_TABLE, ...extraSql].map((sql, at) => ({
+    ...MIGRATIONS[0],
+    number: MIGRATIONS.length + at + 1,
+    sql,
+  }));
+  const parameter = "migrations: readonly Migration[] =";
+  return ["state/migrate.ts", `${parameter} MIGRATIONS`, `${parameter} [...MIGRATIONS, ...${JSON.stringify(added)}]`];
 }
 
 export const NEXT_RENDERER = "Rendered by the next release";
 
-/** A release that renders the file of `node.sysctls` otherwise, and adds to the database. */
+/** Source edits for a release that renders the `node.sysctls` file differently and adds a database migration. */
 export const NEXT = [
   ["provision/parts/sysctls.ts", "Written by corium", NEXT_RENDERER],
   ["apply/render-version.ts", `= ${RENDER_VERSION};`, `= ${RENDER_VERSION + 1};`],
   withMigrations(),
 ] as const;
 
-/** A release whose stand-in says that it is the next minor version of k0s. */
+/** Source edits for a release whose simulator reports the next minor version of k0s. */
 export const NEXT_K0S = [
   ["k0s/k0s.lock.json", "v1.36.", "v1.37."],
-  ["test/qemu/k0s-sim/stand-in.ts", "v1.36.", "v1.37."],
+  ["test/qemu/k0s-sim/simulator.ts", "v1.36.", "v1.37."],
 ] as const;
 
 export async function buildRelease(directory: string, version: string, changes: Changes): Promise<Bundle> {
@@ -61,10 +71,10 @@ export async function buildRelease(directory: string, version: string, changes: 
   mkdirSync(join(source, "out"));
   for (const name of ["node_modules", "out/cache", "out/signing"])
     symlinkSync(join(repository, name), join(source, name));
-  for (const [file, text, instead] of changes.edits ?? []) {
+  for (const [file, text, replacement] of changes.edits ?? []) {
     const before = readFileSync(join(source, file), "utf8");
     if (!before.includes(text)) throw new Error(`${file} does not hold "${text}" any more`);
-    writeFileSync(join(source, file), before.replaceAll(text, instead));
+    writeFileSync(join(source, file), before.replaceAll(text, replacement));
   }
   mkdirSync(added, { mode: 0o755 });
   for (const [path, text] of Object.entries(changes.files ?? {})) {
@@ -85,7 +95,10 @@ export async function buildRelease(directory: string, version: string, changes: 
   return { path, release: JSON.parse(readFileSync(`${path}.json`, "utf8")) as Release };
 }
 
-/** A bundle that says this of itself and holds next to nothing: enough for whatever is refused before it is written. */
+/**
+ * Builds a signed bundle with the given manifest and almost no content. That is enough to test refusals that happen
+ * before the slot is written.
+ */
 export async function hollowBundle(
   path: string,
   { release, documentSchema = bareDocumentSchema() }: Pick<Manifest, "release"> & Partial<Manifest>,

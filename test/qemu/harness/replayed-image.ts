@@ -1,23 +1,25 @@
 /**
- * The disks of a write log as they are after a power cut, in memory: cuts are taken in the order of the log, so that what
- * had become durable before is applied once. Nothing is copied but what was cut.
+ * Reconstructs in memory the disks of a write log as they are after a power loss. Power-loss points are visited in log
+ * order, so durable writes are applied only once. Only partly written pages are copied.
  */
 import { spawnSync } from "node:child_process";
 import { closeSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
 import { type Cut, durableCount, type LogEntry, seeded, survivors, type WriteLog } from "./write-log.ts";
 
-const PAGE = 4096;
-const CHUNK = 4 * 1024 * 1024;
-const ZEROS = new Uint8Array(PAGE);
+const PAGE_BYTES = 4096;
+const CHUNK_BYTES = 4 * 1024 * 1024;
+const ZEROS = new Uint8Array(PAGE_BYTES);
 
-/** A disk, or a part of one. */
+/** A read-only view of a disk or of a byte range in it. */
 export interface View {
   readonly sizeBytes: number;
   readonly read: (offset: number, length: number) => Buffer;
   part(offset: number, sizeBytes: number): View;
-  /** The same for the same content, of one log. */
+  /** Returns a hash of the content, comparable between views of the same log. */
   fingerprint(): string;
-  /** As a sparse file; `isWanted` leaves out what a check does not look at. */
+  /**
+   * Writes the content to a sparse file and returns its path. `isWanted` can skip offsets that a check does not read.
+   */
   extract(path: string, isWanted?: (offset: number) => boolean): string;
 }
 
@@ -27,31 +29,31 @@ export class ReplayedImage {
   #overlay = new Map<number, Uint8Array>();
   #applied = 0;
 
-  /** `base`: a raw image as it was before the log; absent: blank. */
+  /** `base` is a raw image of the disks before the log started. Without it they start blank. */
   constructor(log: WriteLog, base?: string) {
     this.#log = log;
     if (base !== undefined) this.#load(base);
   }
 
-  /** Only what the file holds of it: the images are sparse. */
+  /** Loads only the allocated extents, because the images are sparse. */
   #load(path: string): void {
     const mapped = spawnSync("qemu-img", ["map", "--output=json", "-f", "raw", path], { encoding: "utf8" });
     const extents = JSON.parse(mapped.stdout) as readonly { start: number; length: number; data: boolean }[];
     const file = openSync(path, "r");
     for (const { start, length } of extents.filter(({ data }) => data)) {
-      for (let at = start; at < start + length; at += CHUNK) {
-        const chunk = Buffer.alloc(Math.min(CHUNK, start + length - at));
+      for (let at = start; at < start + length; at += CHUNK_BYTES) {
+        const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, start + length - at));
         readSync(file, chunk, 0, chunk.length, at);
-        for (let within = 0; within < chunk.length; within += PAGE) {
-          const page = chunk.subarray(within, within + PAGE);
-          if (Buffer.compare(page, ZEROS) !== 0) this.#durable.set((at + within) / PAGE, page);
+        for (let within = 0; within < chunk.length; within += PAGE_BYTES) {
+          const page = chunk.subarray(within, within + PAGE_BYTES);
+          if (Buffer.compare(page, ZEROS) !== 0) this.#durable.set((at + within) / PAGE_BYTES, page);
         }
       }
     }
     closeSync(file);
   }
 
-  /** A cut behind all earlier ones. */
+  /** Moves to the state after this power loss, which must not be earlier in the log than the previous one. */
   cutAt(cut: Cut): void {
     const durable = durableCount(this.#log, cut);
     if (durable < this.#applied) throw new Error("cuts go forward only");
@@ -60,7 +62,7 @@ export class ReplayedImage {
       this.#apply(entry, keptSectors, this.#overlay);
   }
 
-  /** Nothing is lost: as the disks were at the end of the log. */
+  /** Moves to the state at the end of the log, with no writes lost. */
   finish(): void {
     this.#settle(this.#log.entries.length);
   }
@@ -75,13 +77,13 @@ export class ReplayedImage {
     const start = entry.sector * this.#log.sectorBytes;
     const end = start + sectors * this.#log.sectorBytes;
     for (let at = start; at < end;) {
-      const number = Math.floor(at / PAGE);
-      const within = at - number * PAGE;
-      const count = Math.min(PAGE - within, end - at);
+      const number = Math.floor(at / PAGE_BYTES);
+      const within = at - number * PAGE_BYTES;
+      const count = Math.min(PAGE_BYTES - within, end - at);
       const data = entry.isDiscard ? ZEROS.subarray(0, count) : entry.data.subarray(at - start, at - start + count);
-      // A whole disk is discarded at a time: of a blank one nothing has to be remembered.
-      if (count === PAGE && entry.isDiscard && !this.#durable.has(number)) into.delete(number);
-      else if (count === PAGE) into.set(number, data);
+      // Discards can cover a whole disk, so nothing is stored for pages that were already blank.
+      if (count === PAGE_BYTES && entry.isDiscard && !this.#durable.has(number)) into.delete(number);
+      else if (count === PAGE_BYTES) into.set(number, data);
       else {
         const page = Uint8Array.from(this.#page(number));
         page.set(data, within);
@@ -103,9 +105,9 @@ export class ReplayedImage {
         let sum = 0n;
         for (const pages of [this.#durable, this.#overlay]) {
           for (const [number, page] of pages) {
-            const offset = number * PAGE - start;
+            const offset = number * PAGE_BYTES - start;
             if (offset < 0 || offset >= sizeBytes || (pages === this.#durable && this.#overlay.has(number))) continue;
-            // Blank where nothing was written, and where zeros were, is one.
+            // Pages of zeros are skipped, so that they hash the same as pages that were never written.
             if (Buffer.compare(page, ZEROS) !== 0) sum += Bun.hash.wyhash(page, BigInt(number));
           }
         }
@@ -115,9 +117,9 @@ export class ReplayedImage {
         const result = Buffer.alloc(length);
         for (let done = 0; done < length;) {
           const at = start + offset + done;
-          const number = Math.floor(at / PAGE);
-          const within = at - number * PAGE;
-          const count = Math.min(PAGE - within, length - done);
+          const number = Math.floor(at / PAGE_BYTES);
+          const within = at - number * PAGE_BYTES;
+          const count = Math.min(PAGE_BYTES - within, length - done);
           result.set(this.#page(number).subarray(within, within + count), done);
           done += count;
         }
@@ -130,10 +132,10 @@ export class ReplayedImage {
           ftruncateSync(file, sizeBytes);
           for (const pages of [this.#durable, this.#overlay]) {
             for (const [number, page] of pages) {
-              const offset = number * PAGE - start;
+              const offset = number * PAGE_BYTES - start;
               if (offset < 0 || offset >= sizeBytes || !isWanted(offset)) continue;
               if (pages === this.#durable && this.#overlay.has(number)) continue;
-              if (Buffer.compare(page, ZEROS) !== 0) writeSync(file, page, 0, PAGE, offset);
+              if (Buffer.compare(page, ZEROS) !== 0) writeSync(file, page, 0, PAGE_BYTES, offset);
             }
           }
         } finally {
@@ -146,8 +148,9 @@ export class ReplayedImage {
 }
 
 /**
- * Cuts spread over the log, one before and after each entry that `isCritical`, and one at the very end; in order, the same
- * for one seed. Two at one place are two: other writes survive.
+ * Chooses power-loss points: `count` random ones, one before and one after each entry that `isCritical`, and one at the
+ * end of the log. They are sorted and reproducible from the seed. Two points at the same position differ in which
+ * unflushed writes survive.
  */
 export function chooseCuts(
   log: WriteLog,
@@ -164,7 +167,10 @@ export function chooseCuts(
     .map((at) => ({ at, seed: Math.floor(random() * 2 ** 31) }));
 }
 
-/** A write to the partition table of a disk that the log begins with: what a cut must be tried beside. */
+/**
+ * Returns a predicate for writes to either GPT copy of the log's first disk. Power losses must be tested around these
+ * writes.
+ */
 export const isTableWrite =
   (sizeBytes: number) =>
   ({ isDiscard, sector, sectors }: LogEntry): boolean =>

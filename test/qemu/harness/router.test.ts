@@ -11,7 +11,13 @@ const CARRIER = "203.0.113.7";
 const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
 const ip = (address: string): number[] => address.split(".").map(Number);
 
-function udp(from: string, to: string, ports: readonly [number, number], toMac: string, fromMac: string): Buffer {
+function buildUdpFrame(
+  from: string,
+  to: string,
+  ports: readonly [number, number],
+  toMac: string,
+  fromMac: string,
+): Buffer {
   const frame = Buffer.alloc(14 + 28 + 32);
   macBytes(toMac).copy(frame, 0);
   macBytes(fromMac).copy(frame, 6);
@@ -23,24 +29,24 @@ function udp(from: string, to: string, ports: readonly [number, number], toMac: 
   return frame;
 }
 
-/** What a host does that gets it: over all of the header the sum is 0xffff. */
-function sumOf(header: Buffer): number {
+/** Sums the header as a receiving host does. A valid header sums to 0xffff. */
+function sumHeader(header: Buffer): number {
   let sum = 0;
   for (let at = 0; at < header.length; at += 2) sum += header.readUInt16BE(at);
   while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
   return sum;
 }
 
-test("a forwarded packet has another sender, one hop less and a right checksum", () => {
-  const next = forward(udp(FAR.address, NEAR.address, [51820, 51820], "52:54:00:ff:fe:02", FAR.mac), {
+test("a forwarded packet has the new source, a decremented TTL and a valid checksum", () => {
+  const next = forward(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], "52:54:00:ff:fe:02", FAR.mac), {
     source: { address: CARRIER, port: 40_001 },
     macs: { from: "52:54:00:ff:fe:01", to: NEAR.mac },
   });
   expect(readIpv4(next)).toMatchObject({ source: CARRIER, target: NEAR.address, protocol: 17 });
-  expect([next[22], next.readUInt16BE(34), sumOf(next.subarray(14, 34))]).toEqual([63, 40_001, 0xffff]);
+  expect([next[22], next.readUInt16BE(34), sumHeader(next.subarray(14, 34))]).toEqual([63, 40_001, 0xffff]);
 });
 
-/** A host on a segment, which says once that it is there. */
+/** Opens a fake host on a LAN, which announces itself once with a gratuitous ARP. */
 async function openHost(lanPort: number, { address, mac }: typeof NEAR) {
   const frames: Buffer[] = [];
   const socket = createSocket({ type: "udp4", reuseAddr: true });
@@ -70,7 +76,7 @@ async function openHost(lanPort: number, { address, mac }: typeof NEAR) {
   return { send, next, frames, close: () => socket.close() };
 }
 
-test("only WireGuard passes, the far site is reached only where it called from, and a move makes it call again", async () => {
+test("passes only WireGuard, admits only replies to the far site, and forgets its NAT mappings when it moves", async () => {
   const [nearPort, farPort] = [await freePort(), await freePort()];
   const router = await openRouter(
     { lanPort: nearPort, gateway: "192.168.77.1" },
@@ -81,36 +87,36 @@ test("only WireGuard passes, the far site is reached only where it called from, 
   const gateways = { near: "52:54:00:ff:fe:01", far: "52:54:00:ff:fe:02" };
   await Bun.sleep(50);
 
-  near.send(udp(NEAR.address, CARRIER, [51820, 40_001], gateways.near, NEAR.mac));
-  far.send(udp(FAR.address, NEAR.address, [51820, 6443], gateways.far, FAR.mac));
-  far.send(udp(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
-  const came = await near.next();
-  expect(readIpv4(came)).toMatchObject({ source: CARRIER, target: NEAR.address });
+  near.send(buildUdpFrame(NEAR.address, CARRIER, [51820, 40_001], gateways.near, NEAR.mac));
+  far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 6443], gateways.far, FAR.mac));
+  far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
+  const received = await near.next();
+  expect(readIpv4(received)).toMatchObject({ source: CARRIER, target: NEAR.address });
   expect(router.refused.map(({ source, target }) => [source, target])).toEqual([
     [NEAR.address, CARRIER],
     [FAR.address, NEAR.address],
   ]);
-  near.send(udp(NEAR.address, CARRIER, [51820, came.readUInt16BE(34)], gateways.near, NEAR.mac));
+  near.send(buildUdpFrame(NEAR.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
   expect(readIpv4(await far.next())).toMatchObject({ source: NEAR.address, target: FAR.address });
 
-  // The hub moved: whoever called it by its old address hears it again only after a call to the new one.
+  // After the hub has moved, a peer that contacted its old address hears from it only after contacting the new one.
   const moved = { ...NEAR, address: "192.168.77.21" };
-  near.send(udp(moved.address, CARRIER, [51820, came.readUInt16BE(34)], gateways.near, NEAR.mac));
+  near.send(buildUdpFrame(moved.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
   while (router.refused.at(-1)?.source !== moved.address) await Bun.sleep(5);
   expect(far.frames).toEqual([]);
-  far.send(udp(FAR.address, moved.address, [51820, 51820], gateways.far, FAR.mac));
-  near.send(udp(moved.address, CARRIER, [51820, came.readUInt16BE(34)], gateways.near, NEAR.mac));
+  far.send(buildUdpFrame(FAR.address, moved.address, [51820, 51820], gateways.far, FAR.mac));
+  near.send(buildUdpFrame(moved.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
   expect(readIpv4(await far.next())).toMatchObject({ source: moved.address, target: FAR.address });
 
   router.moveFarSite("203.0.113.8");
-  near.send(udp(NEAR.address, CARRIER, [51820, came.readUInt16BE(34)], gateways.near, NEAR.mac));
-  far.send(udp(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
+  near.send(buildUdpFrame(NEAR.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
+  far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
   expect(readIpv4(await near.next())).toMatchObject({ source: "203.0.113.8" });
   expect(far.frames).toEqual([]);
 
   router.clear();
   router.limit(50);
-  far.send(udp(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
+  far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
   while (router.passed.length === 0) await Bun.sleep(5);
   await Bun.sleep(50);
   expect(near.frames).toEqual([]);

@@ -1,6 +1,6 @@
 /**
- * What lies between two sites: their gateways, and a carrier that lets nothing through but WireGuard. The far site is
- * behind NAT: its packets come from addresses of the carrier, and nobody reaches it who was not called from there.
+ * Simulates the network between two sites: their gateways, and a carrier that passes only WireGuard. The far site is
+ * behind NAT, so its packets come from a carrier address and only hosts that it has contacted can reach it.
  */
 import type { Socket } from "node:dgram";
 import { GROUP } from "../../../sandbox/qemu/argv.ts";
@@ -22,13 +22,13 @@ const FIRST_PORT = 40_000;
 
 export interface Segment {
   readonly lanPort: number;
-  /** The site's gateway: `192.168.77.1`. */
+  /** The address of the site's gateway, such as `192.168.77.1`. */
   readonly gateway: string;
 }
 
 export interface Passed {
   readonly atMs: number;
-  /** As its sender sent it. */
+  /** The source address before NAT. */
   readonly source: string;
   readonly target: string;
   readonly bytes: number;
@@ -38,21 +38,21 @@ export interface Refused extends Omit<Passed, "bytes"> {
   readonly protocol: number;
 }
 
-interface Mapping {
+interface NatMapping {
   readonly address: string;
   readonly port: number;
-  /** Whom it sent to: nobody else gets in, not even whom it knows by another address. */
+  /** The addresses that the host has sent to. Only these may reply, not even the same peer from another address. */
   readonly called: Set<string>;
 }
 
 export interface Router {
   readonly passed: readonly Passed[];
-  /** What is no WireGuard, or was not called for. */
+  /** Packets that were dropped because they were not WireGuard, or not replies to the far site. */
   readonly refused: readonly Refused[];
   clear(): void;
-  /** The carrier gives the far site another address: what it sent from before is forgotten. */
+  /** Gives the far site a new carrier address and drops its NAT mappings. */
   moveFarSite(address: string): void;
-  /** Larger IP packets are lost without a word; `undefined`: none are. */
+  /** Silently drops IP packets larger than this. `undefined` removes the limit. */
   limit(bytes: number | undefined): void;
   close(): void;
 }
@@ -61,12 +61,12 @@ export interface Ipv4 {
   readonly source: string;
   readonly target: string;
   readonly protocol: number;
-  /** The length of its header. */
+  /** The length of the IP header. */
   readonly headerBytes: number;
   readonly bytes: number;
 }
 
-/** The packet in an Ethernet frame; undefined: something else. */
+/** Parses the IPv4 header in an Ethernet frame. Returns undefined for other frames. */
 export function readIpv4(frame: Buffer): Ipv4 | undefined {
   if (frame.length < 34 || frame.readUInt16BE(12) !== ETHERTYPE_IPV4) return undefined;
   const packet = frame.subarray(14);
@@ -85,7 +85,10 @@ export interface Rewrite {
   readonly macs: { readonly from: string; readonly to: string };
 }
 
-/** A frame with a UDP packet, a hop further and from or to another address; without a UDP checksum, which IPv4 allows. */
+/**
+ * Returns a copy of a UDP frame with a decremented TTL and rewritten addresses. The UDP checksum is cleared, which IPv4
+ * allows.
+ */
 export function forward(frame: Buffer, { source, target, macs }: Rewrite): Buffer {
   const next = Buffer.from(frame);
   macBytes(macs.to).copy(next, 0);
@@ -111,7 +114,7 @@ interface Port {
   readonly socket: Socket;
   readonly segment: Segment;
   readonly mac: string;
-  /** MAC by address. */
+  /** Maps IP addresses to MAC addresses. */
   readonly neighbours: Map<string, string>;
 }
 
@@ -120,9 +123,9 @@ const macAt = (frame: Buffer, at: number): string => macOf(frame.subarray(at, at
 async function openPort(segment: Segment, mac: string, onFrame: (frame: Buffer, port: Port) => void): Promise<Port> {
   let port: Port | undefined;
   const socket = await joinSegment(segment.lanPort, (frame) => {
-    // Its own come back as well.
+    // The port also receives its own frames.
     if (port === undefined || frame.length < 34 || macAt(frame, 6) === mac) return;
-    if (frame.readUInt16BE(12) === ETHERTYPE_ARP) answerArp(port, frame);
+    if (frame.readUInt16BE(12) === ETHERTYPE_ARP) handleArp(port, frame);
     else if (macAt(frame, 0) === mac) onFrame(frame, port);
   });
   port = { socket, segment, mac, neighbours: new Map() };
@@ -133,25 +136,25 @@ const send = ({ socket, segment }: Port, frame: Buffer): void => {
   socket.send(frame, segment.lanPort, GROUP);
 };
 
-function answerArp(port: Port, frame: Buffer): void {
+function handleArp(port: Port, frame: Buffer): void {
   const { segment, mac, neighbours } = port;
   const sender = { mac: macAt(frame, 22), address: ipOf(frame.subarray(28, 32)) };
   neighbours.set(sender.address, sender.mac);
-  const isQuestion = frame.readUInt16BE(20) === 1 && ipOf(frame.subarray(38, 42)) === segment.gateway;
-  if (isQuestion) send(port, arpFrame(2, { mac, address: segment.gateway }, sender));
+  const isRequestForGateway = frame.readUInt16BE(20) === 1 && ipOf(frame.subarray(38, 42)) === segment.gateway;
+  if (isRequestForGateway) send(port, arpFrame(2, { mac, address: segment.gateway }, sender));
 }
 
 export async function openRouter(near: Segment, far: Segment, farAddress: string): Promise<Router> {
   const passed: Passed[] = [];
   const refused: Refused[] = [];
   let [address, limitBytes] = [farAddress, undefined as number | undefined];
-  /** Port of the carrier's address → who sent from it. */
-  let mappings = new Map<number, Mapping>();
+  /** Maps each port of the carrier address to the far-site host that uses it. */
+  let mappings = new Map<number, NatMapping>();
   let nextPort = FIRST_PORT;
 
   function deliver(frame: Buffer, out: Port, target: string, rewrite: Omit<Rewrite, "macs">): void {
     const to = out.neighbours.get(target);
-    // Lost, as the first packet to a new neighbour often is; its sender tries again.
+    // The packet is dropped while the neighbor is resolved, as often happens on real routers. The sender will retry.
     if (to === undefined)
       send(out, arpFrame(1, { mac: out.mac, address: out.segment.gateway }, { mac: "", address: target }));
     else send(out, forward(frame, { ...rewrite, macs: { from: out.mac, to } }));
@@ -164,8 +167,8 @@ export async function openRouter(near: Segment, far: Segment, farAddress: string
     const [atMs, at] = [performance.now(), 14 + headerBytes];
     const [sourcePort, targetPort] = protocol === UDP ? [frame.readUInt16BE(at), frame.readUInt16BE(at + 2)] : [0, 0];
     const mapping = port === inner ? undefined : mappings.get(targetPort);
-    const isAnswer = mapping?.called.has(source) === true && target === address;
-    const isWireguard = port === inner ? targetPort === WIREGUARD_PORT : isAnswer;
+    const isReply = mapping?.called.has(source) === true && target === address;
+    const isWireguard = port === inner ? targetPort === WIREGUARD_PORT : isReply;
     if (!isWireguard) {
       refused.push({ atMs, source, target, protocol });
       return;

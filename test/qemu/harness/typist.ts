@@ -1,14 +1,14 @@
 import type { Vm } from "../../../sandbox/qemu/vm.ts";
 
-/** What is typed before the whole question stands there is no answer to it, so a person reads first. */
+/** The pause before typing. The console discards input that arrives before the whole prompt is shown. */
 export const READ_MS = 3000;
 
-/** A person at the serial line: types a line, and waits for its answer. */
+/** Returns a function that types a line on the serial console like a user, and waits for the expected output. */
 export const typist =
   ({ console: screen }: Vm, timeoutMs: number) =>
-  async (typed: string, answer: RegExp): Promise<RegExpExecArray> => {
+  async (line: string, expectedOutput: RegExp): Promise<RegExpExecArray> => {
     await Bun.sleep(READ_MS);
     screen.skip();
-    screen.send(`${typed}\r`);
-    return screen.expect(answer, timeoutMs);
+    screen.send(`${line}\r`);
+    return screen.expect(expectedOutput, timeoutMs);
   };

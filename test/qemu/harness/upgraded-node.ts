@@ -1,4 +1,7 @@
-/** A node with something to lose in an upgrade: its cluster on an array, an object in it, an overlay and sysctls. */
+/**
+ * A node with state that an upgrade must preserve: cluster data on an array, a Kubernetes object, an overlay and
+ * sysctls.
+ */
 import type { UpgradeAnswer } from "../../../api/upgrade.ts";
 import { privateKeyFrom, publicKeyOf } from "../../../wireguard/key.ts";
 import { seededBytes } from "../../support/seed.ts";
@@ -31,16 +34,16 @@ const JOURNALS =
 
 export interface UpgradedNode {
   readonly node: OneNode;
-  /** `more`: further blocks of its document. */
-  readonly start: (more?: string) => Promise<void>;
-  /** Also after a reboot. */
+  /** Brings the node into service and creates its test data. `extra` is appended to the document. */
+  readonly start: (extra?: string) => Promise<void>;
+  /** Runs a script as root, first waiting for the shell in case the node has rebooted. */
   readonly run: (script: string) => Promise<string>;
-  readonly cctl: (verb: string, ...more: readonly string[]) => Promise<Ran>;
+  readonly cctl: (verb: string, ...extra: readonly string[]) => Promise<Ran>;
   readonly status: () => Promise<UpgradeAnswer>;
-  /** All that no upgrade may change, once the node is healthy. */
+  /** Waits until the node is healthy, and returns all the state that an upgrade must not change. */
   readonly belongings: () => Promise<object>;
-  /** For the message of a failure. */
-  readonly told: (ran: Ran) => Promise<string>;
+  /** Returns cctl's output and the node's journals, for use in a failure message. */
+  readonly told: (result: Ran) => Promise<string>;
 }
 
 export async function dataDisks(directory: string): Promise<readonly DiskOptions[]> {
@@ -52,36 +55,37 @@ export async function dataDisks(directory: string): Promise<readonly DiskOptions
 export const openUpgradedNode = async (
   name: string,
   directory: string,
-  more: readonly DiskOptions[] = [],
+  extra: readonly DiskOptions[] = [],
 ): Promise<UpgradedNode> =>
   upgradedNode(
     await openOneNode(await testImage(), {
       name,
-      disks: [...(await dataDisks(directory)), ...more],
+      disks: [...(await dataDisks(directory)), ...extra],
       canWatchdogReset: true,
     }),
   );
 
-/** `node` has the `DATA_DISKS`. */
+/** Adds the upgrade test functions to a node, which must have the `UPGRADE_DATA_DISKS`. */
 export function upgradedNode(node: OneNode): UpgradedNode {
   const run = async (script: string): Promise<string> => {
     await node.shell.waitReady(SLOW_MS);
     return node.shell.must(script, SLOW_MS);
   };
-  const cctl: UpgradedNode["cctl"] = (verb, ...more) => node.operator.cctl([verb, "node1", ...more], SLOW_MS);
+  const cctl: UpgradedNode["cctl"] = (verb, ...extra) => node.operator.cctl([verb, "node1", ...extra], SLOW_MS);
   const healthy = () =>
     node.until("a healthy node", async () => {
       const found = await node.operator.status("node1");
-      // An array is healthy while it resyncs, as it does when it is new and after a power cut.
-      const isAtRest = found?.storage.arrays.every(({ state }) => state !== "resyncing");
-      return found?.health.verdict === "healthy" && found.config.state === "in-sync" && isAtRest && found;
+      // An array counts as healthy while it resyncs, which it does when new and after a power loss, so the resync is
+      // checked separately.
+      const isResyncDone = found?.storage.arrays.every(({ state }) => state !== "resyncing");
+      return found?.health.verdict === "healthy" && found.config.state === "in-sync" && isResyncDone && found;
     });
   return {
     node,
     run,
     cctl,
-    async start(more = "") {
-      await node.switchOn(DOCUMENT + more);
+    async start(extra = "") {
+      await node.switchOn(DOCUMENT + extra);
       await healthy();
       await run(`printf %s '${OBJECT}' | k0s kubectl apply -f - && echo stock >/var/lib/k0s/data && sync`);
     },

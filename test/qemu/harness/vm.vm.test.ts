@@ -41,7 +41,7 @@ test(
           stdout: "out\n",
           stderr: "err\n",
         });
-        // Longer than the tty's buffer, both ways, and with bytes a shell would eat.
+        // This text is longer than the tty buffer in both directions, and has characters that a shell would interpret.
         const long = `${"x".repeat(9000)} $HOME 'a' "b" \\`;
         expect(await vm.shell.must(`cat <<'EOF'\n${long}\nEOF`)).toBe(long);
         await expect(vm.shell.must("false")).rejects.toThrow("exit 1 of: false");
@@ -77,7 +77,7 @@ test(
   120_000,
 );
 
-test("a wait that is not answered fails with the console's tail, a panic at once", async () => {
+test("a console wait fails with the last lines on timeout, and immediately on a kernel panic", async () => {
   await withVm({ name: "harness-panic", kernel: mini, memoryMiB: 512, isRebootExit: true }, async (vm) => {
     await vm.console.expect(/mini guest ready/, 60_000);
     await expect(vm.console.expect(/never printed/, 500)).rejects.toThrow(/nothing for 0\.5 s[\s\S]*mini guest ready/);
@@ -92,8 +92,8 @@ test("a wait that is not answered fails with the console's tail, a panic at once
   });
 }, 120_000);
 
-test("QEMU that crashed by itself passed for a failure of what was tested", async () => {
-  const said = spyOn(process.stderr, "write").mockImplementation(() => true);
+test("reports a QEMU crash as an emulator fault", async () => {
+  const stderrSpy = spyOn(process.stderr, "write").mockImplementation(() => true);
   try {
     await withVm({ name: "harness-crash", kernel: mini, memoryMiB: 512, shell: false }, async (vm) => {
       const waiting = vm.console.expect(/never printed/, 60_000);
@@ -101,9 +101,9 @@ test("QEMU that crashed by itself passed for a failure of what was tested", asyn
       await expect(waiting).rejects.toThrow("the machine is gone");
       await vm.waitExit(20_000);
     });
-    expect(said.mock.calls.join("")).toContain(EMULATOR_FLAW_SAID);
+    expect(stderrSpy.mock.calls.join("")).toContain(EMULATOR_FLAW_SAID);
   } finally {
-    said.mockRestore();
+    stderrSpy.mockRestore();
   }
 }, 120_000);
 
@@ -129,7 +129,7 @@ test.each(["bios", "ovmf"] as const)(
   180_000,
 );
 
-test("two machines see each other on a private segment, until the link is cut", async () => {
+test("two VMs reach each other on a private LAN until the link goes down", async () => {
   const lan = (last: number): { readonly port: number; readonly mac: string } => ({
     port: 20_000 + (process.pid % 20_000),
     mac: `52:54:00:00:00:0${last}`,
@@ -151,7 +151,7 @@ test("two machines see each other on a private segment, until the link is cut", 
   );
 }, 180_000);
 
-test("a write log replayed to its end is the disk, byte for byte", async () => {
+test("replaying a whole write log reproduces the disk byte for byte", async () => {
   const disk = createRaw(join(directory, "logged.raw"), 16);
   const writeLog = join(directory, "writes.log");
   await withVm(
@@ -173,7 +173,7 @@ test("a write log replayed to its end is the disk, byte for byte", async () => {
   expect(sha256(disk)).not.toBe(sha256(createRaw(join(directory, "empty.raw"), 16)));
 }, 120_000);
 
-test("a snapshot brings the running machine back", async () => {
+test("loading a snapshot restores the running VM's state", async () => {
   const path = await createQcow2(join(directory, "snap.qcow2"), { sizeMiB: 64 });
   const disks = [{ serial: "SNAP", path, format: "qcow2" as const }];
   await withVm({ name: "harness-snapshot", kernel: mini, memoryMiB: 384, disks }, async (vm) => {

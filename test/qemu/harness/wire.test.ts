@@ -20,13 +20,13 @@ test("a truncated frame and one that is not ARP claim nothing", () => {
   expect(readClaim(ipv6)).toBeUndefined();
 });
 
-test("two cards on one segment see each other's frames", async () => {
+test("two monitors on one LAN see each other's frames", async () => {
   const port = await freePort();
-  const [here, there] = [await openWire(port), await openWire(port)];
-  const stop = there.ask("192.168.77.100", "192.168.77.100", 20);
-  while (here.claims.length === 0) await Bun.sleep(10);
+  const [listener, sender] = [await openWire(port), await openWire(port)];
+  const stop = sender.ask("192.168.77.100", "192.168.77.100", 20);
+  while (listener.claims.length === 0) await Bun.sleep(10);
   stop();
-  expect(here.claims[0]).toMatchObject({ mac: "52:54:00:ff:ff:fe", address: "192.168.77.100" });
-  here.close();
-  there.close();
+  expect(listener.claims[0]).toMatchObject({ mac: "52:54:00:ff:ff:fe", address: "192.168.77.100" });
+  listener.close();
+  sender.close();
 });

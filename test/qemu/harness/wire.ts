@@ -1,4 +1,4 @@
-/** Shows who answers ARP (RFC 826) for an address on the private segment of several machines. */
+/** Monitors which VM answers ARP (RFC 826) for an address on a private LAN. */
 import { GROUP } from "../../../sandbox/qemu/argv.ts";
 import { arpFrame, ETHERTYPE_ARP, ipOf, joinSegment, macOf } from "./frames.ts";
 
@@ -20,7 +20,7 @@ export interface Wire {
   /** Forgets the claims seen so far. */
   clear(): void;
   /** Broadcasts an ARP request for the address every `everyMs`, until the returned function is called. */
-  ask(address: string, asker: string, everyMs: number): () => void;
+  ask(address: string, senderAddress: string, everyMs: number): () => void;
   close(): void;
 }
 
@@ -32,8 +32,8 @@ export function readClaim(frame: Buffer): Omit<Claim, "atMs"> | undefined {
   return { mac: macOf(frame.subarray(22, 28)), address, isAnswer: !isGratuitous };
 }
 
-export const arpRequest = (address: string, asker: string): Buffer =>
-  arpFrame(1, { mac: OWN_MAC, address: asker }, { mac: "", address });
+export const arpRequest = (address: string, senderAddress: string): Buffer =>
+  arpFrame(1, { mac: OWN_MAC, address: senderAddress }, { mac: "", address });
 
 export async function openWire(port: number): Promise<Wire> {
   const claims: Claim[] = [];
@@ -47,8 +47,8 @@ export async function openWire(port: number): Promise<Wire> {
     clear: () => {
       claims.length = 0;
     },
-    ask: (address, asker, everyMs) => {
-      const frame = arpRequest(address, asker);
+    ask: (address, senderAddress, everyMs) => {
+      const frame = arpRequest(address, senderAddress);
       const timer = setInterval(() => {
         socket.send(frame, port, GROUP);
       }, everyMs);

@@ -13,7 +13,7 @@ afterAll(() => {
 });
 
 const log = readWriteLog(join(import.meta.dir, "testdata/blklogwrites-small.log"));
-const all = log.entries.length;
+const entryCount = log.entries.length;
 
 const write = (sector: number, byte: number): LogEntry => ({
   sector,
@@ -31,36 +31,36 @@ const flush: LogEntry = {
   isDiscard: false,
   data: new Uint8Array(),
 };
-const made: WriteLog = {
+const syntheticLog: WriteLog = {
   sectorBytes: 512,
   entries: [write(0, 1), flush, write(1, 2), flush, write(2, 3), write(3, 4)],
 };
 const sectorsLeft = (at: number, seed: number, ignoredFlushes = 0): readonly number[] =>
-  survivors(made, { at, seed, ignoredFlushes }).map((kept) => kept.entry.sector);
+  survivors(syntheticLog, { at, seed, ignoredFlushes }).map((kept) => kept.entry.sector);
 
-test("a log with a hole was taken for one in which nothing more was written", () => {
+test("refuses a log with a hole", () => {
   const bytes = readFileSync(join(import.meta.dir, "testdata/blklogwrites-small.log"));
   expect(() => parseWriteLog(bytes.fill(0, 512, 1024))).toThrow("a hole at entry 0");
 });
 
 test("a captured log is read to its end", () => {
-  expect(all).toBeGreaterThan(10);
+  expect(entryCount).toBeGreaterThan(10);
   expect(log.sectorBytes).toBe(512);
   expect(log.entries.some((entry) => entry.isFlush)).toBe(true);
   expect(() => parseWriteLog(Buffer.alloc(4096))).toThrow("no dm-log-writes log");
 });
 
-test("the same cut with the same seed gives the same disk, another seed another one", () => {
+test("the same power loss gives the same disk with the same seed, and a different one with another seed", () => {
   const disk = (seed: number, name: string): string => {
     const path = createRaw(join(directory, name), 64);
-    replay(log, survivors(log, { at: all, seed, ignoredFlushes: 1000 }), path);
+    replay(log, survivors(log, { at: entryCount, seed, ignoredFlushes: 1000 }), path);
     return sha256(path);
   };
   expect(disk(7, "a")).toBe(disk(7, "b"));
   expect(disk(8, "c")).not.toBe(disk(7, "d"));
 });
 
-test("what was flushed is never lost, what came after may be", () => {
+test("flushed writes always survive, and later ones can be lost", () => {
   const lost = new Set<number>();
   for (let seed = 0; seed < 200; seed += 1) {
     const left = sectorsLeft(6, seed);
@@ -71,9 +71,9 @@ test("what was flushed is never lost, what came after may be", () => {
   expect(lost).toEqual(new Set([2, 3]));
 });
 
-test("cut after cut in memory, the disk is the one that a replay from the start makes", () => {
+test("successive in-memory power losses give the same disks as replays from the start", () => {
   const image = new ReplayedImage(log);
-  for (const at of [1, 7, Math.floor(all / 2), all]) {
+  for (const at of [1, 7, Math.floor(entryCount / 2), entryCount]) {
     const cut = { at, seed: at * 3 };
     const path = createRaw(join(directory, `replayed-${at}`), 64);
     replay(log, survivors(log, cut), path);
@@ -85,24 +85,24 @@ test("cut after cut in memory, the disk is the one that a replay from the start 
   expect(() => image.cutAt({ at: 1, seed: 1 })).toThrow("forward only");
 });
 
-test("a base is under what the log wrote", () => {
+test("applies the log's writes on top of the base image", () => {
   const base = createRaw(join(directory, "base"), 1);
   writeAt(base, 3 * 512, new Uint8Array(1024).fill(9));
-  const image = new ReplayedImage(made, base);
+  const image = new ReplayedImage(syntheticLog, base);
   image.finish();
   const bytes = image.view(0, 1024 * 1024).read(0, 6 * 512);
   expect([0, 1, 2, 3, 4, 5].map((sector) => bytes[sector * 512])).toEqual([1, 2, 3, 4, 9, 0]);
   expect(image.view(512, 512).read(0, 1)[0]).toBe(2);
 });
 
-test("both copies of a GPT are read, and one with a wrong checksum is none", async () => {
+test("reads both GPT copies, and ignores one with a wrong checksum", async () => {
   const path = createRaw(join(directory, "gpt"), 8);
   await runTool(
     ["sfdisk", "--quiet", path],
     'label: gpt\nstart=2048, size=2048, name="first"\nstart=4096, size=2048, name="second"\n',
   );
-  const look = () => readGpt((offset, length) => readAt(path, offset, length), 8 * 1024 * 1024);
-  const before = look();
+  const readTables = () => readGpt((offset, length) => readAt(path, offset, length), 8 * 1024 * 1024);
+  const before = readTables();
   expect(before.hasMbr).toBe(true);
   expect(before.primary?.map(({ name, startBytes }) => [name, startBytes])).toEqual([
     ["first", 1024 ** 2],
@@ -110,11 +110,11 @@ test("both copies of a GPT are read, and one with a wrong checksum is none", asy
   ]);
   expect(before.backup).toEqual(before.primary);
   writeAt(path, 1024 + 60, new Uint8Array([1]));
-  expect(look().primary).toBeUndefined();
-  expect(look().backup).toEqual(before.backup);
+  expect(readTables().primary).toBeUndefined();
+  expect(readTables().backup).toEqual(before.backup);
 });
 
-test("the control that ignores flushes loses what was acknowledged: the check can fail", () => {
+test("ignoring flushes loses acknowledged writes, which shows that the check can fail", () => {
   const losses = Array.from({ length: 50 }, (_, seed) => !sectorsLeft(6, seed, 1).includes(1));
   expect(losses.some(Boolean)).toBe(true);
 });

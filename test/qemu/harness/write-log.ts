@@ -1,6 +1,6 @@
 /**
- * Power cuts of a disk with a volatile cache, offline: QEMU's blklogwrites log (dm-log-writes, version 1) is replayed
- * up to the last flush before the cut, and of the writes after it each is there, lost, or torn.
+ * Simulates, without a VM, power loss on a disk with a volatile cache. QEMU's blklogwrites log (dm-log-writes, version
+ * 1) is replayed up to the last flush before the power loss. Each later write is either kept, lost or torn.
  */
 import { closeSync, openSync, readFileSync, readSync, writeSync } from "node:fs";
 import { readAt } from "./disk.ts";
@@ -36,7 +36,7 @@ export function parseWriteLog(bytes: Buffer): WriteLog {
     if (at + sectorBytes > bytes.length) throw new Error(`the log ends within entry ${index} of ${count}`);
     const [sector, sectors, flags] = [0, 8, 16].map((offset) => Number(bytes.readBigUInt64LE(at + offset)));
     if (sector === undefined || sectors === undefined || flags === undefined) break;
-    // Whatever is read behind a hole is out of step, and would be judged as a disk to which nothing more was written.
+    // Entries after a hole would be misaligned, and the disk would look as if nothing more had been written.
     if (sectors === 0 && flags === 0) throw new Error(`the log has a hole at entry ${index} of ${count}`);
     at += sectorBytes;
     const isDiscard = (flags & DISCARD) !== 0;
@@ -50,10 +50,10 @@ export function parseWriteLog(bytes: Buffer): WriteLog {
 
 export const readWriteLog = (path: string): WriteLog => parseWriteLog(readFileSync(path));
 
-/** How many entries the log of a machine that runs has, up to its last flush. */
+/** Returns the number of entries in a running VM's write log, up to its last flush. */
 export const loggedSoFar = (path: string): number => Number(readAt(path, 16, 8).readBigUInt64LE());
 
-/** Numbers from 0 to 1, the same for the same seed (mulberry32). */
+/** Returns a generator of numbers from 0 to 1 that is reproducible from the seed (mulberry32). */
 export function seeded(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
@@ -65,10 +65,12 @@ export function seeded(seed: number): () => number {
 }
 
 export interface Cut {
-  /** Entries before it were sent to the disk. */
+  /** The log index of the power loss. All earlier entries had been sent to the disk. */
   readonly at: number;
   readonly seed: number;
-  /** The control that must find damage: so many of the last flushes are taken as if they had done nothing. */
+  /**
+   * Treats this many of the last flushes as ineffective. Control tests use it to show that the checks detect damage.
+   */
   readonly ignoredFlushes?: number;
 }
 
@@ -78,13 +80,13 @@ export interface Survivor {
   readonly keptSectors: number;
 }
 
-/** How many entries no cut at this place takes away. */
+/** Returns the number of log entries that were flushed before this power loss and therefore always survive. */
 export function durableCount(log: WriteLog, cut: Cut): number {
   const flushes = log.entries.slice(0, cut.at).flatMap((entry, index) => (entry.isFlush ? [index] : []));
   return (flushes.at(-1 - (cut.ignoredFlushes ?? 0)) ?? -1) + 1;
 }
 
-/** What of the log is on the disk after the cut, in order. `from`: leaves out so many of the durable entries. */
+/** Returns the writes that are on the disk after the power loss, in order. `from` skips that many durable entries. */
 export function survivors(log: WriteLog, cut: Cut, from = 0): readonly Survivor[] {
   const durable = durableCount(log, cut);
   const random = seeded(cut.seed);
@@ -96,14 +98,14 @@ export function survivors(log: WriteLog, cut: Cut, from = 0): readonly Survivor[
   });
 }
 
-/** Makes the disk as it is after the cut; `path` must be as the disk was before the log. */
+/** Applies the surviving writes to the image at `path`, which must be in its state from before the log. */
 export function replay(log: WriteLog, kept: readonly Survivor[], path: string): void {
   const file = openSync(path, "r+");
   try {
     for (const { entry, keptSectors } of kept) {
       const length = keptSectors * log.sectorBytes;
       const offset = entry.sector * log.sectorBytes;
-      if (entry.isDiscard) clear(file, offset, length);
+      if (entry.isDiscard) zeroRange(file, offset, length);
       else writeSync(file, entry.data, 0, length, offset);
     }
   } finally {
@@ -111,8 +113,8 @@ export function replay(log: WriteLog, kept: readonly Survivor[], path: string): 
   }
 }
 
-/** Zeros where there is something else, so that a discarded disk stays sparse. */
-function clear(file: number, offset: number, length: number): void {
+/** Zeroes a range, but writes only where there is data, so that a discarded disk stays sparse. */
+function zeroRange(file: number, offset: number, length: number): void {
   const zeros = Buffer.alloc(1024 * 1024);
   const chunk = Buffer.alloc(zeros.length);
   for (let done = 0; done < length; done += zeros.length) {

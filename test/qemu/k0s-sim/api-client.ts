@@ -1,4 +1,4 @@
-/** Calls to an API server, ours or another node's, with a kubeconfig's credentials. */
+/** Calls the simulated API server of this or another node with a kubeconfig's credentials. */
 import { parse, stringify } from "yaml";
 import { at, listAt, textAt } from "./config-values.ts";
 import type { Answer, Call } from "./tls-server.ts";
@@ -79,11 +79,11 @@ export async function callApi(
   }
 }
 
-/** The same call, answered by another server. */
+/** Forwards a request to another API server and returns its response. */
 export async function forward(config: KubeConfig, call: Call): Promise<Answer> {
   const query = call.query.size === 0 ? "" : `?${call.query.toString()}`;
   const body: unknown = call.body === "" ? undefined : JSON.parse(call.body);
   const reply = await callApi(config, call.method, `${call.path}${query}`, body);
-  const { status, body: answered } = reply;
-  return typeof answered === "string" ? { status, text: answered } : { status, json: answered };
+  const { status, body: responseBody } = reply;
+  return typeof responseBody === "string" ? { status, text: responseBody } : { status, json: responseBody };
 }

@@ -1,4 +1,7 @@
-/** Who answers a call of the API: this controller, the one that leads etcd, or, at a shared address, each in its turn. */
+/**
+ * Routes each Kubernetes API request to this controller, to the etcd leader or, at a virtual IP, to each controller in
+ * turn.
+ */
 import { answerApi, bootstrapToken, identify, publicAnswer, refusal, UNAUTHORIZED } from "./api-server.ts";
 import { callApi, forward, type KubeConfig } from "./api-client.ts";
 import { issue } from "./certificates.ts";
@@ -12,7 +15,10 @@ import { answerSigning } from "./signing.ts";
 import type { Store } from "./store.ts";
 import type { Answer, Call } from "./tls-server.ts";
 
-/** The header of a call that another controller has passed on: `balanced` for this one to answer, `written` with its webhooks asked. */
+/**
+ * The query parameter that marks a request forwarded by another controller. `balanced` means that this controller
+ * should handle it; `written` means that its webhooks were already called.
+ */
 const HOP = "k0s-sim-hop";
 
 export function createApiHandler(options: {
@@ -24,8 +30,8 @@ export function createApiHandler(options: {
   readonly admin: KubeConfig;
 }): (call: Call) => Promise<Answer> {
   const { config, store, cluster, pki, tunnel, admin } = options;
-  const shared = sharedAddresses(config);
-  let turn = 0;
+  const virtualIps = sharedAddresses(config);
+  let roundRobinIndex = 0;
 
   const keep = async (object: KubeObject): Promise<void> => {
     const server = cluster.leader()?.api;
@@ -38,27 +44,30 @@ export function createApiHandler(options: {
     if (status >= 300) throw new Error(`the leader keeps no ${object.kind}: ${status}`);
   };
 
-  const passOn = (server: string, call: Call, hop: "balanced" | "written"): Promise<Answer> => {
+  const forwardTo = (server: string, call: Call, hop: "balanced" | "written"): Promise<Answer> => {
     const query = new URLSearchParams(call.query);
     query.set(HOP, hop);
     return forward({ ...admin, server }, { ...call, query });
   };
 
-  /** What only a way back to the nodes can answer. At a shared address k0s's proxy gives the calls to all in turn. */
-  async function answerThroughAgent(call: Call): Promise<Answer | undefined> {
-    const answer = (): Answer | undefined =>
+  /**
+   * Handles the requests that need a tunnel back to the nodes. At a virtual IP, the k0s proxy distributes them
+   * round-robin.
+   */
+  async function respondThroughAgent(call: Call): Promise<Answer | undefined> {
+    const respondLocally = (): Answer | undefined =>
       answerPod(store, call, tunnel.hasAgent()) ?? refusedByWebhook(store, call, tunnel.hasAgent());
-    if (!shared.includes(call.localAddress) || call.query.has(HOP)) return answer();
+    if (!virtualIps.includes(call.localAddress) || call.query.has(HOP)) return respondLocally();
     const servers = [undefined, ...cluster.others()];
-    const server = servers[(turn += 1) % servers.length];
-    const isAsked = answerPod(store, call, true) !== undefined || refusedByWebhook(store, call, false) !== undefined;
-    if (server === undefined || !isAsked) return answer();
-    return passOn(server, call, "balanced").catch(answer);
+    const server = servers[(roundRobinIndex += 1) % servers.length];
+    const needsAgent = answerPod(store, call, true) !== undefined || refusedByWebhook(store, call, false) !== undefined;
+    if (server === undefined || !needsAgent) return respondLocally();
+    return forwardTo(server, call, "balanced").catch(respondLocally);
   }
 
   return async (call) => {
-    const open = publicAnswer(call.path, () => cluster.leader() !== undefined);
-    if (open !== undefined) return identify(store, call) === undefined ? UNAUTHORIZED : open;
+    const healthResponse = publicAnswer(call.path, () => cluster.leader() !== undefined);
+    if (healthResponse !== undefined) return identify(store, call) === undefined ? UNAUTHORIZED : healthResponse;
     const leader = cluster.leader();
     if (leader === undefined) return { status: 500, json: { message: "etcdserver: no leader" } };
     if (call.path === "/k0s-sim/kubelet-certificate" && call.method === "POST") {
@@ -71,13 +80,13 @@ export function createApiHandler(options: {
     if (signed !== undefined) return signed;
     const identity = identify(store, call);
     if (identity?.groups.includes("system:masters") === true && call.query.get(HOP) !== "written") {
-      const answered = await answerThroughAgent(call);
-      if (answered !== undefined) return answered;
+      const response = await respondThroughAgent(call);
+      if (response !== undefined) return response;
     }
     if (leader.api === undefined || identity === undefined) return answerApi(store, call, identity);
-    // Written where the leader is, and read there: what was written is seen by whoever asks next, as of etcd. Who may do
-    // it was decided here.
+    // Reads and writes both go to the leader, so the next reader sees each write, as with etcd. Authorization happens
+    // on this controller.
     const refused = refusal(store, call, identity);
-    return refused ?? (await passOn(leader.api, call, "written"));
+    return refused ?? (await forwardTo(leader.api, call, "written"));
   };
 }

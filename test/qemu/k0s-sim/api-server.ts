@@ -1,4 +1,4 @@
-/** The Kubernetes API as far as tests need it: plain objects, no admission, no watches. */
+/** Simulates as much of the Kubernetes API as tests need: plain objects, without admission plugins or watches. */
 import { refusedBy } from "./admission.ts";
 import { isRecord } from "./schema.ts";
 import { apiVersionOf, fullName, type KubeObject, type Resource } from "./resources.ts";
@@ -17,10 +17,13 @@ const failure = (status: number, reason: string, message: string): Answer => ({
   json: { kind: "Status", apiVersion: "v1", metadata: {}, status: "Failure", message, reason, code: status },
 });
 
-/** k0s turns anonymous access off, for health and version too. */
+/** The 401 response. k0s disables anonymous access, even for the health and version endpoints. */
 export const UNAUTHORIZED = failure(401, "Unauthorized", "Unauthorized");
 
-/** Open to every caller that the cluster knows: health and version. */
+/**
+ * Handles the health and version endpoints, which every authenticated caller may read. Returns undefined for other
+ * paths.
+ */
 export function publicAnswer(path: string, isReady: () => boolean): Answer | undefined {
   if (["/readyz", "/livez", "/healthz"].includes(path))
     return isReady() && fault("not-ready") === undefined
@@ -35,7 +38,7 @@ export function publicAnswer(path: string, isReady: () => boolean): Answer | und
   };
 }
 
-/** Who calls: a certificate of the cluster's CA, or a bootstrap token. */
+/** Identifies the caller by a client certificate from the cluster's CA or by a bootstrap token. */
 export function identify(store: Store, call: Call): Identity | undefined {
   if (call.client !== undefined) return { name: call.client.commonName, groups: [call.client.organization] };
   if (call.bearer === undefined) return undefined;
@@ -45,7 +48,7 @@ export function identify(store: Store, call: Call): Identity | undefined {
     : { name: `system:bootstrap:${call.bearer.split(".")[0] ?? ""}`, groups: ["system:bootstrappers"] };
 }
 
-/** `worker` or `controller` when the token is known and not expired. */
+/** Returns `worker` or `controller` if the token is known and has not expired. */
 export function bootstrapToken(store: Store, token: string): "worker" | "controller" | undefined {
   const [id, secret] = token.split(".");
   const resource = store.resources().find((each) => each.plural === "secrets");
@@ -96,7 +99,10 @@ function mergePatch(base: unknown, patch: unknown): unknown {
   return result;
 }
 
-/** Admins may do everything; kubelets write their own Node but can't delete it; a bootstrap token reads requests to sign. */
+/**
+ * Returns a 403 response if the caller is not authorized. Admins may do everything. Kubelets may read, and may write
+ * but not delete their own Node. A bootstrap token may only read certificate signing requests.
+ */
 export function refusal(store: Store, call: Call, identity: Identity): Answer | undefined {
   const target = parsePath(store.resources(), call.path);
   if (target === undefined || identity.groups.includes("system:masters")) return undefined;
@@ -123,7 +129,7 @@ export function answerApi(store: Store, call: Call, identity: Identity | undefin
   const { resource, namespace, name, isStatus } = target;
   const refused = refusal(store, call, identity);
   if (refused !== undefined) return refused;
-  const keep = (object: KubeObject): Answer => {
+  const validateAndStore = (object: KubeObject): Answer => {
     const invalid = refusedBy(object);
     if (invalid !== undefined) return failure(422, "Invalid", invalid);
     return { status: call.method === "POST" ? 201 : 200, json: store.put(object) };
@@ -133,7 +139,7 @@ export function answerApi(store: Store, call: Call, identity: Identity | undefin
       const object = JSON.parse(call.body) as KubeObject;
       if (store.get(resource, namespace, object.metadata.name) !== undefined)
         return failure(409, "AlreadyExists", `${fullName(resource)} "${object.metadata.name}" already exists`);
-      return keep(withNamespace(object, namespace));
+      return validateAndStore(withNamespace(object, namespace));
     }
     if (call.method !== "GET")
       return failure(405, "MethodNotAllowed", "the server does not allow this method on the requested resource");
@@ -149,17 +155,17 @@ export function answerApi(store: Store, call: Call, identity: Identity | undefin
     case "GET":
       return { status: 200, json: found };
     case "PUT":
-      return keep(withNamespace(JSON.parse(call.body) as KubeObject, namespace));
+      return validateAndStore(withNamespace(JSON.parse(call.body) as KubeObject, namespace));
     case "PATCH": {
       const patched = mergePatch(found, JSON.parse(call.body)) as KubeObject;
       if (patched.metadata.resourceVersion !== found?.metadata.resourceVersion) {
         const why = "the object has been modified; please apply your changes to the latest version and try again";
         return failure(409, "Conflict", `Operation cannot be fulfilled on ${fullName(resource)} "${name}": ${why}`);
       }
-      if (found === undefined || (!isStatus && resource.kind !== "Chart")) return keep(patched);
-      // The status has a path of its own, which changes nothing else.
+      if (found === undefined || (!isStatus && resource.kind !== "Chart")) return validateAndStore(patched);
+      // The status subresource changes only the status, and the main resource leaves it alone.
       const [rest, { status }] = isStatus ? [found, patched] : [patched, found];
-      return keep({ ...rest, ...(status === undefined ? {} : { status }) });
+      return validateAndStore({ ...rest, ...(status === undefined ? {} : { status }) });
     }
     case "DELETE":
       if (found !== undefined) store.remove(found);

@@ -1,8 +1,11 @@
-/** The two ways in which k0s tries again. */
+/** The two retry schedules of k0s. */
 
-/** Stacks of objects: ten tries within a minute, and then no more. */
+/** k0s tries to apply a manifest stack ten times within a minute, and then gives up. */
 export const STACK_TRIES = 10;
 export const stackDelayMs = (tries: number): number => 100 * 2 ** (tries - 1);
 
-/** Releases: at once, then after twice as long each time, and for ever. */
+/**
+ * Returns the retry delay for a Helm release. k0s retries almost immediately, doubles the delay each time, and never
+ * gives up.
+ */
 export const releaseDelayMs = (failures: number): number => Math.min(5 * 2 ** (failures - 1), 1_000_000);

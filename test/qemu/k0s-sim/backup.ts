@@ -1,4 +1,4 @@
-/** `k0s backup` and `k0s restore`, with all that they were seen to get wrong. */
+/** Simulates `k0s backup` and `k0s restore`, including the bugs observed in the real commands. */
 import { Database } from "bun:sqlite";
 import {
   chmodSync,
@@ -22,8 +22,8 @@ import { fault, log, rooted, SimError } from "./stand-in.ts";
 import { askSocket, isRunning, type Status } from "./status.ts";
 import { DATASTORES, spoil } from "./store.ts";
 
-/** What it takes of the data folder. The image bundles are among them, and no flag leaves them out. */
-const FOLDERS = ["pki", "manifests", "images", "helmhome"];
+/** The parts of the data directory that are archived. They include the image bundles, which no flag can exclude. */
+const ARCHIVED_DIRECTORIES = ["pki", "manifests", "images", "helmhome"];
 const SNAPSHOTS = { etcd: "etcd-snapshot.db", kine: "kine-state-backup.db" };
 
 const storageOf = (config: ClusterConfig): "etcd" | "kine" =>
@@ -31,8 +31,8 @@ const storageOf = (config: ClusterConfig): "etcd" | "kine" =>
 
 const timeStamp = (): string => new Date().toISOString().replace(/\.\d+/, "_000").replaceAll(":", "_");
 
-/** Where Go puts temporary files. */
-function temporaryFolder(): string {
+/** Creates a temporary directory where Go would. */
+function createTempDirectory(): string {
   const parent = rooted(process.env["TMPDIR"] ?? "/tmp");
   mkdirSync(parent, { recursive: true });
   return mkdtempSync(join(parent, "k0s-backup"));
@@ -51,38 +51,41 @@ export async function backupCommand(argv: readonly string[]): Promise<void> {
 
   const { dataDir, configPath } = readRuntime();
   const storage = storageOf(await loadConfig({ path: configPath, isSingle: status.SingleNode }));
-  const folder = temporaryFolder();
+  const tempDirectory = createTempDirectory();
   const datastore = new Database(join(rooted(dataDir), DATASTORES[storage]), { readonly: true });
-  datastore.run("VACUUM INTO ?", [join(folder, SNAPSHOTS[storage])]);
+  datastore.run("VACUUM INTO ?", [join(tempDirectory, SNAPSHOTS[storage])]);
   datastore.close();
-  const own = [SNAPSHOTS[storage]];
+  const stagedFiles = [SNAPSHOTS[storage]];
   if (existsSync(rooted(configPath))) {
-    copyFileSync(rooted(configPath), join(folder, "k0s.yaml"));
-    own.push("k0s.yaml");
+    copyFileSync(rooted(configPath), join(tempDirectory, "k0s.yaml"));
+    stagedFiles.push("k0s.yaml");
   }
   const name = `k0s_backup_${timeStamp()}.tar.gz`;
-  const present = FOLDERS.filter((each) => existsSync(join(rooted(dataDir), each)));
+  const present = ARCHIVED_DIRECTORIES.filter((each) => existsSync(join(rooted(dataDir), each)));
   // k0s names a file relative to its data directory if that is anywhere in the file's path, and else by its last component.
-  const isInData = folder.includes(rooted(dataDir));
+  const isInData = tempDirectory.includes(rooted(dataDir));
   const ownArgs = isInData
-    ? ["-C", rooted(dataDir), ...own.map((each) => relative(rooted(dataDir), join(folder, each)))]
-    : ["-C", folder, ...own];
+    ? ["-C", rooted(dataDir), ...stagedFiles.map((each) => relative(rooted(dataDir), join(tempDirectory, each)))]
+    : ["-C", tempDirectory, ...stagedFiles];
   const packed = Bun.spawnSync(
-    ["tar", "-czhf", target === "-" ? "-" : join(folder, name), ...ownArgs, "-C", rooted(dataDir), ...present],
+    ["tar", "-czhf", target === "-" ? "-" : join(tempDirectory, name), ...ownArgs, "-C", rooted(dataDir), ...present],
     { stdout: "inherit" },
   );
   if (packed.success && target !== "-") {
     const saved = join(rooted(target), name);
-    copyFileSync(join(folder, name), saved);
-    // With the keys of the cluster's authorities in it.
+    copyFileSync(join(tempDirectory, name), saved);
+    // Like k0s, this makes the archive world-readable although it holds the cluster's CA keys.
     chmodSync(saved, 0o644);
     log("info", `archive ${join(target, name)} created successfully`);
   }
-  rmSync(folder, { recursive: true });
+  rmSync(tempDirectory, { recursive: true });
   if (!packed.success) throw new SimError(`failed to create archive \`${name}\`: ${packed.stderr.toString().trim()}`);
 }
 
-/** A refusal leaves the temporary folder behind, with the keys in it. No version is compared with anything. */
+/**
+ * Simulates `k0s restore`. As in k0s, a failure leaves the temporary directory with the keys behind, and no versions
+ * are checked.
+ */
 export async function restoreCommand(argv: readonly string[]): Promise<number> {
   const configOut = { name: "config-out", type: "string", help: "where k0s.yaml goes, use '-' for stdout" } as const;
   const parsed = parseFlags([configOut, DATA_DIR, ...DEBUG], argv);
@@ -93,39 +96,42 @@ export async function restoreCommand(argv: readonly string[]): Promise<number> {
     return 1;
   }
   if (file !== "-" && !existsSync(rooted(file))) throw new SimError(`given file ${file} does not exist`);
-  const folder = temporaryFolder();
-  const unpacked = Bun.spawnSync(["tar", "-xzf", file === "-" ? file : rooted(file), "-C", folder], {
+  const tempDirectory = createTempDirectory();
+  const unpacked = Bun.spawnSync(["tar", "-xzf", file === "-" ? file : rooted(file), "-C", tempDirectory], {
     stdin: "inherit",
   });
   if (!unpacked.success) throw new SimError(`failed to unpack backup archive \`${file}\`: unexpected EOF`);
-  const configPath = join(folder, "k0s.yaml");
+  const configPath = join(tempDirectory, "k0s.yaml");
   if (!existsSync(configPath))
     throw new SimError(
       `failed to parse backed-up configuration file, check the backup archive: open ${configPath}: no such file or directory`,
     );
   const configText = await Bun.file(configPath).text();
   const dataDir = rooted(resolve(parsed.text("data-dir")));
-  restoreDatastore(folder, dataDir, parseConfig(configText, {}).config);
+  restoreDatastore(tempDirectory, dataDir, parseConfig(configText, {}).config);
   if (fault("restore-fails") !== undefined)
     throw new SimError("failed to restore on step `filesystem path`: the test wants it so");
-  for (const name of FOLDERS.filter((each) => existsSync(join(folder, each))))
-    cpSync(join(folder, name), join(dataDir, name), { recursive: true });
+  for (const name of ARCHIVED_DIRECTORIES.filter((each) => existsSync(join(tempDirectory, each))))
+    cpSync(join(tempDirectory, name), join(dataDir, name), { recursive: true });
   const out = parsed.text("config-out");
   if (out === "-") process.stdout.write(configText);
   else writeFileSync(out === "" ? `k0s_${timeStamp()}.yaml` : rooted(out), configText);
-  rmSync(folder, { recursive: true });
+  rmSync(tempDirectory, { recursive: true });
   return 0;
 }
 
-/** `config` is the archive's own: the one member of etcd gets the address of the machine that made the backup. */
-function restoreDatastore(folder: string, dataDir: string, config: ClusterConfig): void {
+/**
+ * Restores the datastore. `config` comes from the archive, so the single etcd member gets the address of the machine
+ * that made the backup.
+ */
+function restoreDatastore(tempDirectory: string, dataDir: string, config: ClusterConfig): void {
   const storage = storageOf(config);
-  const [snapshot, datastore] = [join(folder, SNAPSHOTS[storage]), join(dataDir, DATASTORES[storage])];
-  const refusal = (why: string): SimError => new SimError(`failed to restore on step \`${storage}\`: ${why}`);
-  if (!existsSync(snapshot)) throw refusal(`snapshot not found at ${snapshot}`);
+  const [snapshot, datastore] = [join(tempDirectory, SNAPSHOTS[storage]), join(dataDir, DATASTORES[storage])];
+  const stepError = (why: string): SimError => new SimError(`failed to restore on step \`${storage}\`: ${why}`);
+  if (!existsSync(snapshot)) throw stepError(`snapshot not found at ${snapshot}`);
   const etcd = join(dataDir, "etcd");
   if (storage === "etcd" && existsSync(etcd) && readdirSync(etcd).length > 0)
-    throw refusal(`data-dir "${etcd.slice(rooted("/").length - 1)}" not empty or could not be read`);
+    throw stepError(`data-dir "${etcd.slice(rooted("/").length - 1)}" not empty or could not be read`);
   cpSync(snapshot, datastore);
   if (storage === "etcd") {
     const url = peerUrl(textAt(config, "spec", "storage", "etcd", "peerAddress"));

@@ -1,11 +1,11 @@
 /**
- * `bun test/qemu/k0s-sim/build.ts OUTDIR`: the stand-in as usr/bin/k0s and usr/lib/k0s-sim/k0s.js below OUTDIR, with its byte
- * code beside it: a node asks k0s all the time, and parsing was most of what an emulated machine did.
+ * `bun test/qemu/k0s-sim/build.ts OUTDIR` builds the simulator as usr/bin/k0s and usr/lib/k0s-sim/k0s.js under OUTDIR.
+ * It includes bytecode because a node runs k0s constantly, and parsing would take most of an emulated VM's time.
  */
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** On a node corium itself is the runtime, which saves the image 100 MB; elsewhere bun is. */
+/** The launcher uses corium as the runtime on a node, which saves 100 MB in the image, and bun elsewhere. */
 const LAUNCHER = `#!/bin/sh
 # k0s-sim: a stand-in for k0s in tests, this is not Kubernetes.
 # No settings file of the working folder is obeyed.

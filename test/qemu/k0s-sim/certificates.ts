@@ -1,4 +1,4 @@
-/** The cluster's own certificate authority and what it signs. */
+/** Creates the simulated cluster's certificate authority and issues its certificates. */
 import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
@@ -56,7 +56,7 @@ export async function createAuthority(commonName: string, days = 3650): Promise<
 export interface Subject {
   readonly commonName: string;
   readonly organization?: string;
-  /** IP addresses and names; given: a server's certificate. */
+  /** The IP addresses and DNS names of a server certificate. */
   readonly sans?: readonly string[];
 }
 
@@ -87,7 +87,7 @@ export async function issue(authority: Pair, subject: Subject, days = 365): Prom
   return { cert: `${cert.toString("pem")}\n`, key: await pemKey(keys.privateKey) };
 }
 
-/** Undefined for what is no request of a kubelet for its own client certificate. */
+/** Signs a kubelet's request for its client certificate. Returns undefined for any other request. */
 export async function signNodeRequest(authority: Pair, pem: string): Promise<string | undefined> {
   const request = new x509.Pkcs10CertificateRequest(pem);
   const subject = new x509.Name(request.subject);
@@ -126,10 +126,10 @@ export function writePair(base: string, pair: Pair): void {
   writeWhole(`${base}.key`, pair.key, 0o640);
 }
 
-export async function keepPair(base: string, make: () => Promise<Pair>): Promise<Pair> {
-  const kept = readPair(base);
-  if (kept !== undefined) return kept;
-  const pair = await make();
+export async function keepPair(base: string, create: () => Promise<Pair>): Promise<Pair> {
+  const existing = readPair(base);
+  if (existing !== undefined) return existing;
+  const pair = await create();
   writePair(base, pair);
   return pair;
 }

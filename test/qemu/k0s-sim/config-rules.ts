@@ -1,4 +1,4 @@
-/** What k0s has against a ClusterConfig that it could read, in its words. */
+/** Validates a parsed ClusterConfig as k0s does, with the same messages. */
 import { isIP } from "node:net";
 import { at, cardByMac, defaultRouteCard, listAt, numberAt, textAt, hostIn } from "./config-values.ts";
 import { isRecord } from "./schema.ts";
@@ -16,20 +16,20 @@ const unsupported = (path: string, value: unknown, allowed: readonly string[]): 
   `${path}: Unsupported value: ${JSON.stringify(value)}: supported values: ${allowed.map((each) => `"${each}"`).join(", ")}`;
 const oneOf = (path: string, value: unknown, allowed: readonly string[]): Problems =>
   value === undefined || allowed.some((each) => each === value) ? [] : [unsupported(path, value, allowed)];
-const port = (path: string, value: number): Problems =>
+const validatePort = (path: string, value: number): Problems =>
   value >= 1 && value <= 65_535 ? [] : [invalid(path, value, "must be between 1 and 65535, inclusive")];
 const isHost = (text: string): boolean => isIP(text) !== 0 || DNS_NAME.test(text);
-const below = (name: string, problems: Problems): Problems => problems.map((problem) => `${name}: ${problem}`);
+const prefixWith = (name: string, problems: Problems): Problems => problems.map((problem) => `${name}: ${problem}`);
 
-/** 4 or 6; 0 for what is no range of addresses. */
-function family(cidr: string): number {
+/** Returns the IP version of a CIDR, 4 or 6, or 0 if it is invalid. */
+function cidrFamily(cidr: string): number {
   const [address = "", bits = "", more] = cidr.split("/");
   const version = isIP(address);
   return more === undefined && /^\d+$/.test(bits) && Number(bits) <= (version === 4 ? 32 : 128) ? version : 0;
 }
 const prefix = (cidr: string): number => Number(cidr.split("/")[1]);
 
-function api(spec: unknown): Problems {
+function validateApi(spec: unknown): Problems {
   const found: string[] = [];
   const address = textAt(spec, "address");
   const external = textAt(spec, "externalAddress");
@@ -37,27 +37,30 @@ function api(spec: unknown): Problems {
   if (["0.0.0.0", "::"].includes(address)) found.push(invalid("address", address, "invalid INADDR_ANY"));
   if (external !== "" && !isHost(hostIn(external)))
     found.push(invalid("externalAddress", external, "invalid IP address / DNS name"));
-  // The message names the other address.
+  // As in k0s, the message shows `address` instead of `externalAddress`.
   if (["0.0.0.0", "::"].includes(external)) found.push(invalid("externalAddress", address, "invalid INADDR_ANY"));
-  found.push(...port("k0sApiPort", numberAt(spec, 9443, "k0sApiPort")), ...port("port", numberAt(spec, 6443, "port")));
+  found.push(
+    ...validatePort("k0sApiPort", numberAt(spec, 9443, "k0sApiPort")),
+    ...validatePort("port", numberAt(spec, 6443, "port")),
+  );
   listAt(spec, "sans").forEach((san, index) => {
     if (!isHost(String(san))) found.push(invalid(`sans[${index}]`, san, "invalid IP address / DNS name"));
   });
   return found;
 }
 
-function ranges(network: unknown, featureGates: string): Problems {
+function validateCidrs(network: unknown, featureGates: string): Problems {
   const [pods, services] = [textAt(network, "podCIDR"), textAt(network, "serviceCIDR")];
   const found: string[] = [];
   const isDual = at(network, "dualStack", "enabled") === true;
-  if (family(pods) === 0) found.push(invalid("podCIDR", pods, "invalid CIDR address"));
-  if (family(services) === 0) found.push(invalid("serviceCIDR", services, "invalid CIDR address"));
+  if (cidrFamily(pods) === 0) found.push(invalid("podCIDR", pods, "invalid CIDR address"));
+  if (cidrFamily(services) === 0) found.push(invalid("serviceCIDR", services, "invalid CIDR address"));
   if (found.length === 0) {
-    if (family(pods) !== family(services))
+    if (cidrFamily(pods) !== cidrFamily(services))
       found.push(invalid("podCIDR", pods, "podCIDR and serviceCIDR must be both IPv4 or IPv6"));
-    if (family(services) === 6 && prefix(services) > 108)
+    if (cidrFamily(services) === 6 && prefix(services) > 108)
       found.push(invalid("serviceCIDR", services, "IPv6 service CIDR prefix must be <= 108"));
-    if (!isDual && family(pods) === 6 && !/(?:^|,)IPv6SingleStack=true/.test(featureGates))
+    if (!isDual && cidrFamily(pods) === 6 && !/(?:^|,)IPv6SingleStack=true/.test(featureGates))
       found.push(
         invalid("podCIDR", pods, "feature gate IPv6SingleStack must be explicitly enabled to use IPv6 single stack"),
       );
@@ -66,8 +69,8 @@ function ranges(network: unknown, featureGates: string): Problems {
   for (const name of ["IPv6podCIDR", "IPv6serviceCIDR"]) {
     const value = textAt(network, "dualStack", name);
     const path = `dualStack.${name}`;
-    if (family(value) === 0) found.push(invalid(path, value, "invalid CIDR address"));
-    else if (family(value) === 4) found.push(invalid(path, value, "must be an IPv6 CIDR, not IPv4"));
+    if (cidrFamily(value) === 0) found.push(invalid(path, value, "invalid CIDR address"));
+    else if (cidrFamily(value) === 4) found.push(invalid(path, value, "must be an IPv6 CIDR, not IPv4"));
     else if (name === "IPv6serviceCIDR" && prefix(value) < 108)
       found.push(invalid(path, value, "IPv6 service CIDR prefix must be <= 108"));
   }
@@ -75,21 +78,24 @@ function ranges(network: unknown, featureGates: string): Problems {
     ["podCIDR", pods],
     ["serviceCIDR", services],
   ] as const)
-    if (family(value) !== 4) found.push(invalid(name, value, `if DualStack is enabled, ${name} must be IPv4`));
+    if (cidrFamily(value) !== 4) found.push(invalid(name, value, `if DualStack is enabled, ${name} must be IPv4`));
   if (textAt(network, "provider") === "calico" && textAt(network, "calico", "mode") !== "bird")
     found.push("calico.mode: Forbidden: dual-stack for calico is only supported for mode `bird`");
   return found;
 }
 
-function network(spec: unknown, featureGates: string): Problems {
+function validateNetwork(spec: unknown, featureGates: string): Problems {
   const domain = textAt(spec, "clusterDomain");
   const mode = textAt(spec, "kubeProxy", "mode") || "iptables";
   const nllb = at(spec, "nodeLocalLoadBalancing");
   const proxies = ["envoyProxy", "traefik"].flatMap((name) =>
     isRecord(at(nllb, name))
       ? [
-          ...port(`nodeLocalLoadBalancing.${name}.apiServerBindPort`, numberAt(nllb, 7443, name, "apiServerBindPort")),
-          ...port(
+          ...validatePort(
+            `nodeLocalLoadBalancing.${name}.apiServerBindPort`,
+            numberAt(nllb, 7443, name, "apiServerBindPort"),
+          ),
+          ...validatePort(
             `nodeLocalLoadBalancing.${name}.konnectivityServerBindPort`,
             numberAt(nllb, 7132, name, "konnectivityServerBindPort"),
           ),
@@ -98,7 +104,7 @@ function network(spec: unknown, featureGates: string): Problems {
   );
   return [
     ...oneOf("provider", at(spec, "provider"), ["kuberouter", "calico", "custom"]),
-    ...ranges(spec, featureGates),
+    ...validateCidrs(spec, featureGates),
     ...(DNS_NAME.test(domain) ? [] : [invalid("clusterDomain", domain, "invalid DNS name")]),
     ...oneOf("addressFamily", at(spec, "primaryAddressFamily"), ["IPv4", "IPv6"]),
     ...(at(spec, "kubeProxy", "disabled") === true || ["iptables", "ipvs", "userspace", "nftables"].includes(mode)
@@ -112,13 +118,13 @@ function network(spec: unknown, featureGates: string): Problems {
   ];
 }
 
-function vrrpInstance(instance: unknown): Problems {
+function validateVrrpInstance(instance: unknown): Problems {
   const found: string[] = [];
-  const card = textAt(instance, "interface");
-  // A name is not looked up; a MAC and the default route's card are.
-  if (card === "" && defaultRouteCard() === undefined) found.push("failed to get default NIC: no default route found");
-  if (/^(?:[0-9a-f]{2}:){5}[0-9a-f]{2}$/i.test(card) && cardByMac(card) === undefined)
-    found.push(`failed to get NIC for MAC address ${card}: interface with MAC address ${card} not found`);
+  const nic = textAt(instance, "interface");
+  // k0s does not check that a named interface exists. It only looks up a MAC address or the default route's interface.
+  if (nic === "" && defaultRouteCard() === undefined) found.push("failed to get default NIC: no default route found");
+  if (/^(?:[0-9a-f]{2}:){5}[0-9a-f]{2}$/i.test(nic) && cardByMac(nic) === undefined)
+    found.push(`failed to get NIC for MAC address ${nic}: interface with MAC address ${nic} not found`);
   const router = numberAt(instance, 51, "virtualRouterID");
   if (router < 0 || router > 255) found.push("VirtualRouterID must be in the range of 1-255");
   const password = textAt(instance, "authPass");
@@ -126,7 +132,8 @@ function vrrpInstance(instance: unknown): Problems {
   if (Buffer.byteLength(password) > 8) found.push("AuthPass must be 8 characters or less");
   const addresses = listAt(instance, "virtualIPs").map(String);
   if (addresses.length === 0) found.push("VirtualIPs must be defined");
-  for (const address of addresses) if (family(address) === 0) found.push(`VirtualIPs must be a CIDR. Got: ${address}`);
+  for (const address of addresses)
+    if (cidrFamily(address) === 0) found.push(`VirtualIPs must be a CIDR. Got: ${address}`);
   const source = textAt(instance, "unicastSourceIP");
   const peers = listAt(instance, "unicastPeers").map(String);
   if (peers.length > 0 && isIP(source) === 0)
@@ -138,11 +145,11 @@ function vrrpInstance(instance: unknown): Problems {
   return found;
 }
 
-function controlPlaneLoadBalancing(spec: unknown): Problems {
+function validateCplb(spec: unknown): Problems {
   const type = textAt(spec, "type");
   return [
     ...(["", "Keepalived"].includes(type) ? [] : [`unsupported CPLB type: ${type}. Only allowed value: Keepalived`]),
-    ...listAt(spec, "keepalived", "vrrpInstances").flatMap(vrrpInstance),
+    ...listAt(spec, "keepalived", "vrrpInstances").flatMap(validateVrrpInstance),
     ...listAt(spec, "keepalived", "virtualServers")
       .map((server) => textAt(server, "ipAddress"))
       .filter((address) => isIP(address) === 0)
@@ -150,7 +157,7 @@ function controlPlaneLoadBalancing(spec: unknown): Problems {
   ];
 }
 
-function extensions(spec: unknown): Problems {
+function validateExtensions(spec: unknown): Problems {
   const repositories = listAt(spec, "helm", "repositories").flatMap((repository) => {
     if (textAt(repository, "name") === "") return ["repository must have Name field not empty"];
     return textAt(repository, "url") === "" ? ["repository must have URL field not empty"] : [];
@@ -166,7 +173,7 @@ function extensions(spec: unknown): Problems {
   return [...repositories, ...charts];
 }
 
-function workerProfiles(profiles: readonly unknown[]): Problems {
+function validateWorkerProfiles(profiles: readonly unknown[]): Problems {
   return profiles.flatMap((profile, index) => {
     const path = `workerProfiles[${index}]`;
     const name = textAt(profile, "name");
@@ -190,25 +197,25 @@ function workerProfiles(profiles: readonly unknown[]): Problems {
   });
 }
 
-/** Sorted: k0s goes through its sections in another order each time. */
+/** Returns the validation errors in sorted order, because k0s checks its sections in a different order each time. */
 export function problemsOf(spec: unknown, featureGates: string): Problems {
   const balancing = at(spec, "network", "controlPlaneLoadBalancing");
   const isBalanced = at(spec, "network", "nodeLocalLoadBalancing", "enabled") === true;
   const found = [
-    ...below("api", api(at(spec, "api"))),
-    ...below("storage", oneOf("type", at(spec, "storage", "type"), ["etcd", "kine"])),
-    ...below("network", network(at(spec, "network"), featureGates)),
-    ...below("extensions", extensions(at(spec, "extensions"))),
-    ...below("konnectivity", port("adminPort", numberAt(spec, 8133, "konnectivity", "adminPort"))),
-    ...below("konnectivity", port("agentPort", numberAt(spec, 8132, "konnectivity", "agentPort"))),
+    ...prefixWith("api", validateApi(at(spec, "api"))),
+    ...prefixWith("storage", oneOf("type", at(spec, "storage", "type"), ["etcd", "kine"])),
+    ...prefixWith("network", validateNetwork(at(spec, "network"), featureGates)),
+    ...prefixWith("extensions", validateExtensions(at(spec, "extensions"))),
+    ...prefixWith("konnectivity", validatePort("adminPort", numberAt(spec, 8133, "konnectivity", "adminPort"))),
+    ...prefixWith("konnectivity", validatePort("agentPort", numberAt(spec, 8132, "konnectivity", "agentPort"))),
     ...oneOf("default_pull_policy", at(spec, "images", "default_pull_policy"), ["Always", "IfNotPresent", "Never"]),
-    ...workerProfiles(listAt(spec, "workerProfiles")),
+    ...validateWorkerProfiles(listAt(spec, "workerProfiles")),
     ...(isBalanced && textAt(spec, "api", "externalAddress") !== ""
       ? [
           "network.nodeLocalLoadBalancing.enabled: Forbidden: node-local load balancing cannot be used in conjunction with an external Kubernetes API server address",
         ]
       : []),
-    ...below("controlPlaneLoadBalancing", controlPlaneLoadBalancing(balancing)),
+    ...prefixWith("controlPlaneLoadBalancing", validateCplb(balancing)),
   ];
-  return below("spec", found).toSorted();
+  return prefixWith("spec", found).toSorted();
 }

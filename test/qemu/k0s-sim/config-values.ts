@@ -1,4 +1,4 @@
-/** Reading what may not be there, and the cards of this machine. */
+/** Reads optional values from untyped configuration, and looks up this machine's network interfaces. */
 import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -31,6 +31,6 @@ export function defaultRouteCard(): string | undefined {
 export const cardByMac = (mac: string): string | undefined =>
   Object.entries(networkInterfaces()).find(([, rows]) => rows?.some((row) => row.mac === mac.toLowerCase()))?.[0];
 
-/** The host of `HOST` or `HOST:PORT`; an IPv6 address alone has no port. */
+/** Returns the host part of `HOST` or `HOST:PORT`. A bare IPv6 address is returned unchanged. */
 export const hostIn = (address: string): string =>
   isIP(address) === 0 ? address.replace(/:\d+$/, "").replaceAll(/[[\]]/g, "") : address;

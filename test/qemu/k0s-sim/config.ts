@@ -1,4 +1,4 @@
-/** Reading, defaulting and checking a ClusterConfig. */
+/** Reads a k0s ClusterConfig, applies its defaults, and validates it. */
 import { existsSync, readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { parseDocument, stringify } from "yaml";
@@ -38,7 +38,10 @@ export interface ClusterConfig {
   readonly spec: Json;
 }
 
-/** First IPv4 that is neither loopback nor of the interfaces k0s skips; docker0 and virbr0 are not skipped. */
+/**
+ * Returns the first IPv4 address that is not on loopback or on an interface that k0s skips. k0s does not skip docker0
+ * or virbr0.
+ */
 export function firstPublicAddress(): string | undefined {
   for (const [name, addresses] of Object.entries(networkInterfaces())) {
     if (/^(?:vxlan\.calico|kube-bridge|dummyvip0|veth|cali)/.test(name)) continue;
@@ -50,19 +53,22 @@ export function firstPublicAddress(): string | undefined {
 
 export interface LoadOptions {
   readonly path: string;
-  /** The built-in configuration, no file at all. */
+  /** Uses the built-in configuration and reads no file. */
   readonly isDefaults?: boolean;
   readonly isSingle?: boolean;
   readonly dataDir?: string;
   readonly featureGates?: string;
-  /** What the command says before a reason: why it can't be read, why it is not valid. */
+  /** The command's error prefixes for an unreadable and for an invalid configuration. */
   readonly failing?: { readonly unread: string; readonly invalid: string };
 }
 
-/** As the commands that run a node, or install one, say it. */
+/** The configuration error prefixes of the k0s commands that run or install a node. */
 export const NODE_CONFIG = { unread: "failed to load node config: ", invalid: "invalid node config: " };
 
-/** A missing default file means the built-in configuration; a missing named one is an error. */
+/**
+ * Reads the configuration file. Returns undefined if the default file is missing, which selects the built-in
+ * configuration. Any other missing file is an error.
+ */
 export async function readConfigText(path: string): Promise<string | undefined> {
   if (path === "-") return await Bun.stdin.text();
   if (existsSync(rooted(path))) return readFileSync(rooted(path), "utf8");
@@ -76,14 +82,14 @@ export async function loadConfig(options: LoadOptions): Promise<ClusterConfig> {
     const text = options.isDefaults === true ? "" : await readConfigText(options.path);
     const { config, problems } = parseConfig(text ?? "", options);
     if (problems.length === 0) return config;
-    throw new Invalid(`${invalid}${problems.join("\n")}`);
+    throw new InvalidConfigError(`${invalid}${problems.join("\n")}`);
   } catch (error) {
-    if (!(error instanceof SimError) || error instanceof Invalid) throw error;
+    if (!(error instanceof SimError) || error instanceof InvalidConfigError) throw error;
     throw new SimError(`${unread}${error.message}`);
   }
 }
 
-class Invalid extends SimError {}
+class InvalidConfigError extends SimError {}
 
 /** sigs.k8s.io/yaml reads YAML 1.1: yes, no, on and off are booleans; a key given twice is an error. */
 function parseYaml(text: string): unknown {
@@ -92,11 +98,11 @@ function parseYaml(text: string): unknown {
   if (error !== undefined) {
     const lines = text.slice(0, error.pos[0]).split("\n");
     const key = /^\s*([^:]+):/.exec(text.split("\n")[lines.length - 1] ?? "")?.[1] ?? "";
-    const said =
+    const detail =
       error.code === "DUPLICATE_KEY"
         ? `unmarshal errors:\n  line ${lines.length}: key ${JSON.stringify(key)} already set in map`
         : `line ${lines.length}: ${error.message.split("\n")[0] ?? ""}`;
-    throw new SimError(`error converting YAML to JSON: yaml: ${said}`);
+    throw new SimError(`error converting YAML to JSON: yaml: ${detail}`);
   }
   return document.toJS({ maxAliasCount: 100 });
 }
@@ -111,34 +117,35 @@ export function parseConfig(
     throw new SimError(
       `error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${Array.isArray(raw) ? "array" : typeof raw} into Go value of type v1beta1.config`,
     );
-  const given = (decode(raw ?? {}, clusterConfigSchema, "", problems) ?? {}) as Json;
+  const userConfig = (decode(raw ?? {}, clusterConfigSchema, "", problems) ?? {}) as Json;
   const [problem] = problems;
-  // A name of old releases is forgiven; while it looks for a second one, k0s reads an error that it has just dropped.
+  // k0s tolerates `podSecurityPolicy`, a field from old releases. It panics on the legacy field `interval`, because it
+  // reads an error that it has just discarded.
   if (problem?.includes('unknown field "interval"') === true)
     throw new Error("runtime error: invalid memory address or nil pointer dereference");
   if (problem !== undefined && !problem.includes('unknown field "podSecurityPolicy"'))
     throw new SimError(`error unmarshaling JSON: while decoding JSON: ${problem}`);
-  for (const { timeout } of listAt(given, "spec", "extensions", "helm", "charts") as readonly Chart[])
+  for (const { timeout } of listAt(userConfig, "spec", "extensions", "helm", "charts") as readonly Chart[])
     if (typeof timeout === "string" && !DURATION.test(timeout))
       throw new SimError(`error unmarshaling JSON: while decoding JSON: time: invalid duration "${timeout}"`);
-  const config = withDefaults(given, options);
+  const config = withDefaults(userConfig, options);
   return { config, problems: problemsOf(config.spec, options.featureGates ?? "") };
 }
 
-function merge(base: unknown, over: unknown): unknown {
-  if (!isRecord(base) || !isRecord(over)) return over === undefined ? base : over;
+function merge(base: unknown, override: unknown): unknown {
+  if (!isRecord(base) || !isRecord(override)) return override === undefined ? base : override;
   const result: Json = { ...base };
-  for (const [key, value] of Object.entries(over)) result[key] = merge(base[key], value);
+  for (const [key, value] of Object.entries(override)) result[key] = merge(base[key], value);
   return result;
 }
 
-function withDefaults(given: Json, options: Omit<LoadOptions, "path">): ClusterConfig {
+function withDefaults(userConfig: Json, options: Omit<LoadOptions, "path">): ClusterConfig {
   const address = firstPublicAddress() ?? "127.0.0.1";
-  const isKine = options.isSingle === true && at(given, "spec", "storage") === undefined;
-  const type = textAt(given, "spec", "storage", "type") || (isKine ? "kine" : "etcd");
+  const isKine = options.isSingle === true && at(userConfig, "spec", "storage") === undefined;
+  const type = textAt(userConfig, "spec", "storage", "type") || (isKine ? "kine" : "etcd");
   const storage =
     type === "kine"
-      ? // Not the --data-dir given: upstream spells the default folder out.
+      ? // k0s hard-codes the default directory here and ignores --data-dir.
         { type, kine: { dataSource: "sqlite:///var/lib/k0s/db/state.db?mode=rwc&_journal=WAL" } }
       : { type, etcd: { peerAddress: address } };
   const defaults: Json = {
@@ -180,7 +187,7 @@ function withDefaults(given: Json, options: Omit<LoadOptions, "path">): ClusterC
       telemetry: { enabled: false },
     },
   };
-  return merge(defaults, given) as ClusterConfig;
+  return merge(defaults, userConfig) as ClusterConfig;
 }
 
 export const configYaml = (config: unknown): string => stringify(config, { sortMapEntries: true, lineWidth: 0 });

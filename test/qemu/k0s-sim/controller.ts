@@ -1,4 +1,4 @@
-/** `k0s controller`: runs until it is told to stop. */
+/** Simulates `k0s controller`, which runs until it receives a signal to stop. */
 import { chmodSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
@@ -32,8 +32,8 @@ import { checkTokenSources, readToken } from "./token-source.ts";
 import { listenTls, type TlsListener } from "./tls-server.ts";
 import { nodeController, startWorkload, type Workload } from "./workload.ts";
 
-/** How often each part looks whether there is something to do. */
-const LOOK_MS = 1000;
+/** How often each component polls for work. */
+const POLL_INTERVAL_MS = 1000;
 
 export async function runController(argv: readonly string[]): Promise<void> {
   const parsed = parseFlags(CONTROLLER, argv);
@@ -41,7 +41,7 @@ export async function runController(argv: readonly string[]): Promise<void> {
   for (const name of parsed.list("disable-components"))
     if (!COMPONENTS.has(name)) throw new SimError(`unknown component ${name}`);
   log("info", `${BANNER} (${SIM_VERSION})`);
-  const isUp = failWhenTold();
+  const markStarted = failOnEarlySigterm();
   if (!parsed.list("disable-components").includes("update-prober")) log("info", "initializing UpdateProber");
   await guardStart(parsed);
   const isSingle = parsed.isSet("single");
@@ -66,11 +66,11 @@ export async function runController(argv: readonly string[]): Promise<void> {
   };
   writeRuntime(runtime);
 
-  // A node that has data has joined before: it needs no token any more.
+  // A node with etcd data has already joined and no longer needs a token.
   const token = existsSync(join(dataDir, "etcd/member")) ? undefined : readToken(parsed);
   if (token !== undefined) {
-    const failing = "failed to join controller: failed to create join client: failed to decode token";
-    await joinControlPlane(decodeToken(token, failing), dataDir, config);
+    const errorPrefix = "failed to join controller: failed to create join client: failed to decode token";
+    await joinControlPlane(decodeToken(token, errorPrefix), dataDir, config);
   }
   const pki = await preparePki(dataDir, config, hostname());
   const isEtcd = textAt(config, "spec", "storage", "type") === "etcd";
@@ -84,29 +84,29 @@ export async function runController(argv: readonly string[]): Promise<void> {
   if (parsed.isSet("init-only")) return;
   const cluster = isEtcd ? await startCluster({ dataDir, config, store }) : aloneCluster;
 
-  const slow = Number(fault("slow-start") ?? "0");
-  if (slow > 0) await Bun.sleep(slow);
+  const startDelayMs = Number(fault("slow-start") ?? "0");
+  if (startDelayMs > 0) await Bun.sleep(startDelayMs);
   while (fault("never-ready") !== undefined) await Bun.sleep(200);
-  const only = at(config, "spec", "api", "onlyBindToAddress") === true;
+  const isBoundToAddress = at(config, "spec", "api", "onlyBindToAddress") === true;
   const port = numberAt(config, 6443, "spec", "api", "port");
-  // A single node has no other controllers, and is reached directly.
+  // A single node needs no tunnel: it has no other controllers and reaches its kubelet directly.
   const isDirect = isSingle || parsed.list("disable-components").includes("konnectivity-server");
   const tunnel = isDirect ? directTunnel : await startTunnel(config, pki);
-  const answer = createApiHandler({ config, store, cluster, pki, tunnel, admin: adminConfig(runtime.dataDir) });
+  const handleRequest = createApiHandler({ config, store, cluster, pki, tunnel, admin: adminConfig(runtime.dataDir) });
   const peerAddress = textAt(config, "spec", "storage", "etcd", "peerAddress");
   const listeners: TlsListener[] = [];
-  for (const address of addressesOf(config, only)) {
+  for (const address of addressesOf(config, isBoundToAddress)) {
     const host = address === undefined ? {} : { host: address };
     const hasLeader = (): boolean => cluster.leader() !== undefined;
     const joinPort = numberAt(config, 9443, "spec", "api", "k0sApiPort");
     listeners.push(
-      await listenTls({ port, pair: pki.server, ca: pki.ca.cert, ...host }, answer),
+      await listenTls({ port, pair: pki.server, ca: pki.ca.cert, ...host }, handleRequest),
       await serveJoinApi({ port: joinPort, dataDir, pki, store, hasLeader, peerAddress, ...host }),
     );
   }
   log("info", `listening on port ${port}`, "kube-apiserver");
   const keepalived = startKeepalived(config);
-  // A single node elects nobody.
+  // A single node runs no leader election.
   const leases = isSingle
     ? undefined
     : startLeases({ name: memberName(config), store, cluster, admin: adminConfig(runtime.dataDir) });
@@ -119,16 +119,16 @@ export async function runController(argv: readonly string[]): Promise<void> {
   const promote = (): void => {
     if (leads()) cluster.promote();
   };
-  const settle = createSettings(store, config, leads);
-  const parts = [() => helm.look(), deploy, fillStacks, collect, promote, settle].map((look) =>
+  const writeSettings = createSettings(store, config, leads);
+  const components = [() => helm.look(), deploy, fillStacks, collect, promote, writeSettings].map((poll) =>
     // A file may vanish between listing and reading.
-    repeat(LOOK_MS, look, (error) => log("error", String(error), "applier-manager")),
+    repeat(POLL_INTERVAL_MS, poll, (error) => log("error", String(error), "applier-manager")),
   );
   const announced = isEtcd
     ? announceMember({ name: memberName(config), peerAddress, store, cluster, admin: adminConfig(runtime.dataDir) })
     : undefined;
   const markLost = nodeController(store);
-  const lost = setInterval(() => {
+  const lostNodeTimer = setInterval(() => {
     if (cluster.isLeader()) markLost();
   }, 5000);
 
@@ -171,13 +171,14 @@ export async function runController(argv: readonly string[]): Promise<void> {
     () => cluster.leader() !== undefined,
   );
   log("info", "control plane is up");
-  isUp();
+  markStarted();
   await untilTold();
   log("info", "shutting down");
-  clearInterval(lost);
+  clearInterval(lostNodeTimer);
   const isUpgrading = helm.interrupt();
   const [hasLeader, hasLeft, isShared] = [cluster.leader() !== undefined, cluster.hasLeft(), keepalived !== undefined];
-  for (const part of [leases, announced, status, workload, ...parts, keepalived, tunnel, ...listeners]) part?.stop();
+  for (const part of [leases, announced, status, workload, ...components, keepalived, tunnel, ...listeners])
+    part?.stop();
   await pause(endingMs({ hasLeader, hasLeft, isShared, isUpgrading }));
   await cluster.stop();
   store.close();
@@ -185,7 +186,7 @@ export async function runController(argv: readonly string[]): Promise<void> {
   dropRuntime();
 }
 
-/** Faults of the start, and the lock against a second instance. */
+/** Throws if the `restart-loop` fault is on, or if another instance is already running. */
 export async function guardStart(parsed: Parsed): Promise<void> {
   if (fault("restart-loop") !== undefined) {
     await Bun.sleep(500);
@@ -196,8 +197,11 @@ export async function guardStart(parsed: Parsed): Promise<void> {
     throw new SimError("failed to initialize runtime config: another instance of k0s is already running");
 }
 
-/** Told to stop before its parts were up, it says that they are not. Gives what takes that back. */
-function failWhenTold(): () => void {
+/**
+ * Makes a SIGTERM during startup fail with the health check error that k0s prints. Returns a function that removes the
+ * handler.
+ */
+function failOnEarlySigterm(): () => void {
   const fail = (): never => {
     process.stderr.write("Error: failed to start controller node components: Etcd health-check timed out\n");
     process.exit(1);
@@ -215,7 +219,7 @@ export function untilTold(): Promise<void> {
   return promise;
 }
 
-/** k0s unpacks its programs and runs them there: a noexec mount can't work. */
+/** Creates the data directory. k0s unpacks its binaries there and runs them, so this fails on a noexec mount. */
 export function prepareDataDir(dataDir: string): void {
   for (const name of ["bin", "pki/etcd", "manifests", "images", "containerd", "kubelet", "helmhome", "etcd"])
     mkdirSync(join(dataDir, name), { recursive: true, mode: name === "etcd" ? 0o700 : 0o755 });

@@ -1,4 +1,4 @@
-/** `k0s kubectl cordon|uncordon|drain`: on the client's side, as kubectl does it, with its texts and exit codes. */
+/** Simulates `k0s kubectl cordon|uncordon|drain` on the client side, with kubectl's messages and exit codes. */
 import { callApi, type KubeConfig } from "./api-client.ts";
 import { at, listAt, textAt } from "./config-values.ts";
 import { matchesSelector } from "./selector.ts";
@@ -15,13 +15,13 @@ interface Context {
   readonly resources: readonly Resource[];
 }
 
-/** What was printed so far. */
+/** The output so far. */
 interface Printed {
   out: string;
   err: string;
 }
 
-const ended = (printed: Printed, exitCode: number): KubectlResult => ({ ...printed, exitCode });
+const toResult = (printed: Printed, exitCode: number): KubectlResult => ({ ...printed, exitCode });
 
 function resource(context: Context, name: string): Resource {
   const found = findResource(context.resources, name);
@@ -29,26 +29,31 @@ function resource(context: Context, name: string): Resource {
   return found;
 }
 
-async function setUnschedulable(context: Context, name: string, wanted: boolean, printed: Printed): Promise<boolean> {
-  const verb = wanted ? "cordoned" : "uncordoned";
+async function setUnschedulable(
+  context: Context,
+  name: string,
+  isUnschedulable: boolean,
+  printed: Printed,
+): Promise<boolean> {
+  const verb = isUnschedulable ? "cordoned" : "uncordoned";
   const path = pathOf(resource(context, "nodes"), undefined, name);
   const found = await callApi(context.config, "GET", path);
   if (found.status !== 200) {
     printed.err += `Error from server (NotFound): nodes "${name}" not found\n`;
     return false;
   }
-  if ((at(found.body, "spec", "unschedulable") === true) === wanted) {
+  if ((at(found.body, "spec", "unschedulable") === true) === isUnschedulable) {
     printed.out += `node/${name} already ${verb}\n`;
     return true;
   }
-  await callApi(context.config, "PATCH", path, { spec: { unschedulable: wanted ? true : null } });
+  await callApi(context.config, "PATCH", path, { spec: { unschedulable: isUnschedulable ? true : null } });
   printed.out += `node/${name} ${verb}\n`;
   return true;
 }
 
-export async function cordon(context: Context, name: string, wanted: boolean): Promise<KubectlResult> {
+export async function cordon(context: Context, name: string, isUnschedulable: boolean): Promise<KubectlResult> {
   const printed: Printed = { out: "", err: "" };
-  return ended(printed, (await setUnschedulable(context, name, wanted, printed)) ? 0 : 1);
+  return toResult(printed, (await setUnschedulable(context, name, isUnschedulable, printed)) ? 0 : 1);
 }
 
 const list = async (context: Context, kind: string, namespace?: string): Promise<readonly KubeObject[]> =>
@@ -65,8 +70,11 @@ const ownersOf = (pod: KubeObject): readonly string[] =>
 const hasEmptyDir = (pod: KubeObject): boolean =>
   listAt(pod, "spec", "volumes").some((volume) => at(volume, "emptyDir") !== undefined);
 
-/** What it will not do without more flags, in kubectl's words; the word that stands twice does so there. */
-function fatal(context: Context, pods: readonly KubeObject[]): readonly string[] {
+/**
+ * Returns kubectl's errors for pods that it will not evict without extra flags. The repeated "cannot delete" is in
+ * kubectl's message too.
+ */
+function findDrainBlockers(context: Context, pods: readonly KubeObject[]): readonly string[] {
   const names = (which: readonly KubeObject[]): string => which.map(fullName).join(", ");
   const daemons = pods.filter((pod) => ownersOf(pod).includes("DaemonSet"));
   const local = pods.filter((pod) => !daemons.includes(pod) && hasEmptyDir(pod));
@@ -85,8 +93,8 @@ function fatal(context: Context, pods: readonly KubeObject[]): readonly string[]
   ];
 }
 
-/** The eviction API's answer: 429 while a budget allows nothing. */
-async function isKept(context: Context, pod: KubeObject): Promise<boolean> {
+/** Returns whether the eviction API would respond with 429 because a disruption budget allows no evictions. */
+async function isBlockedByBudget(context: Context, pod: KubeObject): Promise<boolean> {
   const budgets = await list(context, "poddisruptionbudgets", pod.metadata.namespace);
   return budgets.some((budget) => {
     const labels = at(budget, "spec", "selector", "matchLabels") as Readonly<Record<string, string>> | undefined;
@@ -97,51 +105,51 @@ async function isKept(context: Context, pod: KubeObject): Promise<boolean> {
 
 export async function drain(context: Context, name: string): Promise<KubectlResult> {
   const printed: Printed = { out: "", err: "" };
-  if (!(await setUnschedulable(context, name, true, printed))) return ended(printed, 1);
+  if (!(await setUnschedulable(context, name, true, printed))) return toResult(printed, 1);
   const pods = (await list(context, "pods")).filter((pod) => textAt(pod, "spec", "nodeName") === name);
   const pending = `There are pending nodes to be drained:\n ${name}\n`;
-  const problems = fatal(context, pods);
+  const problems = findDrainBlockers(context, pods);
   if (problems.length > 0) {
     const all = problems.length === 1 ? problems[0] : `[${problems.join(", ")}]`;
     printed.err += `error: unable to drain node "${name}" due to error: ${all}, continuing command...\n${pending}${problems.join("\n")}\n`;
-    return ended(printed, 1);
+    return toResult(printed, 1);
   }
   const daemons = pods.filter((pod) => ownersOf(pod).includes("DaemonSet"));
   if (daemons.length > 0)
     printed.err += `Warning: ignoring DaemonSet-managed Pods: ${daemons.map(fullName).join(", ")}\n`;
   const timeout = context.parsed.text("timeout");
   const limitMs = durationMs(timeout);
-  const until = limitMs === 0 ? Number.POSITIVE_INFINITY : Date.now() + limitMs;
-  let left = pods.filter((pod) => !daemons.includes(pod));
-  while (left.length > 0) {
-    const kept: KubeObject[] = [];
-    for (const pod of left) {
+  const deadlineMs = limitMs === 0 ? Number.POSITIVE_INFINITY : Date.now() + limitMs;
+  let remaining = pods.filter((pod) => !daemons.includes(pod));
+  while (remaining.length > 0) {
+    const blocked: KubeObject[] = [];
+    for (const pod of remaining) {
       printed.out += `evicting pod ${fullName(pod)}\n`;
       const { name: podName, namespace = "default" } = pod.metadata;
-      if (await isKept(context, pod)) {
-        kept.push(pod);
+      if (await isBlockedByBudget(context, pod)) {
+        blocked.push(pod);
         printed.err += `error when evicting pods/"${podName}" -n "${namespace}" (will retry after 5s): Cannot evict pod as it would violate the pod's disruption budget.\n`;
         continue;
       }
       await callApi(context.config, "DELETE", pathOf(resource(context, "pods"), namespace, podName));
       printed.out += `pod/${podName} evicted\n`;
     }
-    left = kept;
-    if (left.length === 0) break;
-    if (Date.now() + RETRY_MS >= until) {
-      const late = left.map(
+    remaining = blocked;
+    if (remaining.length === 0) break;
+    if (Date.now() + RETRY_MS >= deadlineMs) {
+      const timeoutErrors = remaining.map(
         (pod) =>
           `error when evicting pods/"${pod.metadata.name}" -n "${pod.metadata.namespace}": global timeout reached: ${timeout}`,
       );
-      const all = late.length === 1 ? late[0] : `[${late.join(", ")}]`;
-      const names = left.map((pod) => `pod/${pod.metadata.name}\n`).join("");
+      const all = timeoutErrors.length === 1 ? timeoutErrors[0] : `[${timeoutErrors.join(", ")}]`;
+      const names = remaining.map((pod) => `pod/${pod.metadata.name}\n`).join("");
       printed.err += `There are pending pods in node "${name}" when an error occurred: ${all}\n${names}`;
       printed.err += `error: unable to drain node "${name}" due to error: ${all}, continuing command...\n`;
-      printed.err += `${pending}${late.join("\n")}\n`;
-      return ended(printed, 1);
+      printed.err += `${pending}${timeoutErrors.join("\n")}\n`;
+      return toResult(printed, 1);
     }
     await Bun.sleep(RETRY_MS);
   }
   printed.out += `node/${name} drained\n`;
-  return ended(printed, 0);
+  return toResult(printed, 0);
 }

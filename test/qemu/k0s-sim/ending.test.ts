@@ -3,16 +3,16 @@ import { endingMs } from "./ending.ts";
 
 const ALONE = { hasLeader: true, hasLeft: false, isShared: false, isUpgrading: false };
 
-describe("a unit whose limit for a stop is 30 seconds kills a controller", () => {
+describe("a 30-second stop timeout kills only slow controllers", () => {
   test.each([
-    ["alone", {}, false],
-    ["of several", { isShared: true }, false],
-    ["that has left etcd", { hasLeft: true, hasLeader: false }, true],
-    ["that is stopped after the others", { hasLeader: false, isShared: true }, true],
-  ])("%s", (_name, more, isKilled) => {
-    expect(endingMs({ ...ALONE, ...more }) > 30_000).toBe(isKilled);
+    ["a single controller stops in time", {}, false],
+    ["one of several controllers stops in time", { isShared: true }, false],
+    ["a controller that has left etcd is killed", { hasLeft: true, hasLeader: false }, true],
+    ["a controller that is stopped after the others is killed", { hasLeader: false, isShared: true }, true],
+  ])("%s", (_name, overrides, isKilled) => {
+    expect(endingMs({ ...ALONE, ...overrides }) > 30_000).toBe(isKilled);
   });
-  test("and 120 are enough for each", () => {
+  test("120 seconds are enough in every case", () => {
     for (const hasLeader of [true, false])
       for (const hasLeft of [true, false])
         expect(endingMs({ hasLeader, hasLeft, isShared: true, isUpgrading: true })).toBeLessThan(120_000);

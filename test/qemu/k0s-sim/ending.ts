@@ -1,17 +1,21 @@
-/** How long a controller takes from SIGTERM to its end, by the longest that was seen of a real one. */
-export function endingMs(standing: {
-  /** Whether etcd answers. */
+/**
+ * Returns how long the simulated controller takes to exit after SIGTERM, using the longest times observed for the real
+ * k0s.
+ */
+export function endingMs(state: {
+  /** Whether etcd has a leader. */
   readonly hasLeader: boolean;
-  /** `k0s etcd leave` was here before. */
+  /** Whether this member was removed with `k0s etcd leave`. */
   readonly hasLeft: boolean;
-  /** This controller has a virtual address to give away, or may get one. */
+  /** Whether this controller holds the virtual IP or could receive it. */
   readonly isShared: boolean;
-  /** An upgrade of an add-on is put back first. */
+  /** Whether an add-on upgrade has to be rolled back first. */
   readonly isUpgrading: boolean;
 }): number {
-  // Its parts wait for an API server that has no etcd any more: when it has left, and when it is the last one to be stopped.
-  if (standing.hasLeft) return 35_000;
-  if (!standing.hasLeader) return 52_000;
-  if (standing.isUpgrading) return 30_000;
-  return standing.isShared ? 4000 : 1500;
+  // Components wait for an API server that has lost etcd. That happens after leaving etcd, and on the last controller
+  // to stop.
+  if (state.hasLeft) return 35_000;
+  if (!state.hasLeader) return 52_000;
+  if (state.isUpgrading) return 30_000;
+  return state.isShared ? 4000 : 1500;
 }

@@ -1,11 +1,11 @@
-/** Which flags each command takes. */
+/** The flags that each simulated k0s command accepts. */
 import type { FlagSpec } from "./flags.ts";
 
-const flag = (name: string, type: FlagSpec["type"], help: string, more: Partial<FlagSpec> = {}): FlagSpec => ({
+const flag = (name: string, type: FlagSpec["type"], help: string, extra: Partial<FlagSpec> = {}): FlagSpec => ({
   name,
   type,
   help,
-  ...more,
+  ...extra,
 });
 
 export const DATA_DIR = flag("data-dir", "string", "data directory", { fallback: "/var/lib/k0s" });
@@ -16,8 +16,8 @@ export const CONFIG = flag("config", "string", "config file, use '-' to read the
 export const STATUS_SOCKET = flag("status-socket", "string", "full path to the status socket", {
   fallback: "/run/k0s/status.sock",
 });
-const KUBELET_ROOT = flag("kubelet-root-dir", "string", "kubelet root directory");
-const CRI_SOCKET = flag("cri-socket", "string", "container runtime socket to use");
+const KUBELET_ROOT_FLAG = flag("kubelet-root-dir", "string", "kubelet root directory");
+const CRI_SOCKET_FLAG = flag("cri-socket", "string", "container runtime socket to use");
 export const FEATURE_GATES = flag("feature-gates", "string", "feature gates, k=v separated by commas");
 
 export const DEBUG: readonly FlagSpec[] = [
@@ -26,11 +26,11 @@ export const DEBUG: readonly FlagSpec[] = [
   flag("debugListenOn", "string", "pprof address with debug", { fallback: ":6060" }),
 ];
 
-const NODE: readonly FlagSpec[] = [
+const NODE_FLAGS: readonly FlagSpec[] = [
   DATA_DIR,
-  KUBELET_ROOT,
+  KUBELET_ROOT_FLAG,
   STATUS_SOCKET,
-  CRI_SOCKET,
+  CRI_SOCKET_FLAG,
   flag("token-file", "string", "path to the file containing join-token"),
   flag("profile", "string", "worker profile to use on the node", { fallback: "default" }),
   flag("labels", "map", "node labels, k=v"),
@@ -42,10 +42,10 @@ const NODE: readonly FlagSpec[] = [
   flag("logging", "list", "logging levels", { short: "l" }),
 ];
 
-export const WORKER: readonly FlagSpec[] = [...NODE, ...DEBUG];
+export const WORKER: readonly FlagSpec[] = [...NODE_FLAGS, ...DEBUG];
 
 export const CONTROLLER: readonly FlagSpec[] = [
-  ...NODE,
+  ...NODE_FLAGS,
   ...DEBUG,
   CONFIG,
   FEATURE_GATES,

@@ -1,10 +1,10 @@
-/** Flags as spf13/pflag reads them, with its error texts. */
+/** Parses flags as spf13/pflag does, with the same error messages. */
 import { SimError } from "./stand-in.ts";
 
 export interface FlagSpec {
   readonly name: string;
   readonly short?: string;
-  /** `map`: `key=value` pairs, which k0s gives back in an order of its own. */
+  /** A `map` holds `key=value` pairs, which k0s prints in its own sort order. */
   readonly type: "string" | "bool" | "list" | "map" | "int" | "duration";
   readonly fallback?: string;
   readonly help: string;
@@ -12,14 +12,14 @@ export interface FlagSpec {
 
 export interface Parsed {
   readonly positional: readonly string[];
-  /** Only flags that were given, each value as pflag prints it. */
+  /** Only the flags that were passed, with each value as pflag prints it. */
   readonly given: ReadonlyMap<string, string>;
   text(name: string): string;
   isSet(name: string): boolean;
   list(name: string): readonly string[];
 }
 
-/** As Go reads one. */
+/** Matches a duration in Go's syntax, such as `1h30m`. */
 export const DURATION = /^[-+]?(?:0|(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/;
 const TRUE = new Set(["1", "t", "T", "TRUE", "true", "True"]);
 const FALSE = new Set(["0", "f", "F", "FALSE", "false", "False"]);
@@ -45,7 +45,7 @@ function normalize(spec: FlagSpec, label: string, value: string): string {
   }
 }
 
-/** Sorted by the whole text, where `-`, `.` and digits come before `=`; a key without a value has an empty one. */
+/** Sorts pairs by their full text, so `-`, `.` and digits come before `=`. A key without a value gets an empty one. */
 function sortedPairs(text: string): string {
   const pairs = text
     .split(",")

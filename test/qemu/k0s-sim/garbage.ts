@@ -1,11 +1,11 @@
 /**
- * The garbage collector of kube-controller-manager: what was deleted in the foreground stays to be seen until it has had it,
- * and after a restart that takes until the lease of the run before is over.
+ * Simulates the garbage collector of kube-controller-manager. An object deleted in the foreground stays visible until
+ * it is collected. After a restart, collection waits until the previous process's lease has expired.
  */
 import { findResource, FOREGROUND, type KubeObject } from "./resources.ts";
 import type { Store } from "./store.ts";
 
-/** The lease, and what it takes to know all kinds of objects. */
+/** The lease duration plus the time to discover all resource types. */
 const TAKE_OVER_MS = 20_000;
 
 const LEASE: KubeObject = {
@@ -14,7 +14,10 @@ const LEASE: KubeObject = {
   metadata: { name: "kube-controller-manager", namespace: "kube-system" },
 };
 
-/** Gives the function that looks once. `isSingle`: nobody is elected, so nobody is waited for. */
+/**
+ * Returns a function that runs one garbage collection pass. With `isSingle` there is no leader election, so it does not
+ * wait for a lease.
+ */
 export function createCollector(options: {
   readonly store: Store;
   readonly isSingle: boolean;
@@ -23,25 +26,25 @@ export function createCollector(options: {
 }): () => void {
   const { store, isSingle, leads, nowMs } = options;
   let fromMs: number | undefined;
-  let seen = 0;
+  let lastRevision = 0;
   return () => {
     if (!leads()) {
       fromMs = undefined;
       return;
     }
-    fromMs ??= nowMs() + (isSingle || !isLeaseThere(store) ? 0 : TAKE_OVER_MS);
-    if (nowMs() < fromMs || store.revision() === seen) return;
-    seen = store.revision();
+    fromMs ??= nowMs() + (isSingle || !checkAndCreateLease(store) ? 0 : TAKE_OVER_MS);
+    if (nowMs() < fromMs || store.revision() === lastRevision) return;
+    lastRevision = store.revision();
     for (const object of store.all()) {
       const { deletionTimestamp, finalizers = [] } = object.metadata;
       if (deletionTimestamp === undefined || !finalizers.includes(FOREGROUND)) continue;
-      const left = finalizers.filter((each) => each !== FOREGROUND);
-      store.put({ ...object, metadata: { ...object.metadata, finalizers: left } });
+      const remaining = finalizers.filter((each) => each !== FOREGROUND);
+      store.put({ ...object, metadata: { ...object.metadata, finalizers: remaining } });
     }
   };
 }
 
-function isLeaseThere(store: Store): boolean {
+function checkAndCreateLease(store: Store): boolean {
   const leases = findResource(store.resources(), "leases");
   if (leases === undefined || store.get(leases, "kube-system", LEASE.metadata.name) !== undefined) return true;
   store.put(LEASE);

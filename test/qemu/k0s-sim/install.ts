@@ -1,4 +1,4 @@
-/** `k0s install`: checks, users, the unit. */
+/** Simulates `k0s install`, which validates the configuration and creates the users and the systemd unit. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { loadConfig, NODE_CONFIG } from "./config.ts";
@@ -16,7 +16,7 @@ const NOT_IN_UNIT = new Set(INSTALL.map((spec) => spec.name));
 const unitName = (role: Role): string => `k0s${role}.service`;
 export const unitPath = (role: Role): string => `/etc/systemd/system/${unitName(role)}`;
 
-/** Alphabetical, `--name=value`, only what was given. */
+/** Returns the unit's arguments: only the flags that were passed, as `--name=value` in alphabetical order. */
 export function unitArguments(role: Role, parsed: Parsed): readonly string[] {
   const flags = [...parsed.given]
     .filter(([name]) => !NOT_IN_UNIT.has(name))
@@ -25,7 +25,7 @@ export function unitArguments(role: Role, parsed: Parsed): readonly string[] {
   return [role, ...flags];
 }
 
-/** The template of the service library; of special characters only spaces are escaped, as upstream. */
+/** Renders the unit from the template of k0s's service library. As upstream, spaces are the only characters escaped. */
 export function unitText(argv: readonly string[], environment: readonly string[]): string {
   const program = programPath();
   const command = [program, ...argv].map((word) => word.replaceAll(" ", "\\x20")).join(" ");
@@ -100,7 +100,7 @@ async function systemctl(...argv: readonly string[]): Promise<string> {
   return result.stdout.trim();
 }
 
-/** Home is the data folder; users that exist are left as they are. There never is one for keepalived. */
+/** Creates missing users with the data directory as their home. k0s never creates a user for keepalived. */
 async function createUsers(spec: unknown, dataDir: string): Promise<void> {
   if (simRoot() !== "") return;
   const known = new Set(

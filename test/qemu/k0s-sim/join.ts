@@ -1,4 +1,7 @@
-/** The join API on 9443: the CA and a place in etcd for who has a controller token; and the one who asks for them. */
+/**
+ * Simulates the k0s join API on port 9443 and its client. The API gives the cluster's CA and an etcd membership to a
+ * caller with a controller token.
+ */
 import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { bootstrapToken } from "./api-server.ts";
@@ -23,11 +26,11 @@ import { DATASTORES, openStore, type Store } from "./store.ts";
 import { listenTls, type TlsListener } from "./tls-server.ts";
 import { writeWhole } from "./write-whole.ts";
 
-/** What a joining controller takes over. */
-const SHARED = ["ca.crt", "ca.key", "sa.key", "sa.pub", "etcd/ca.crt", "etcd/ca.key"] as const;
-const REQUEST_MS = 10_000;
-/** Between a place in etcd and data of one's own: a power cut in there leaves a member that can't go on. */
-const DATA_MS = 500;
+/** The PKI files that a joining controller copies from the cluster. */
+const SHARED_PKI_FILES = ["ca.crt", "ca.key", "sa.key", "sa.pub", "etcd/ca.crt", "etcd/ca.key"] as const;
+const REQUEST_TIMEOUT_MS = 10_000;
+/** The delay between being added to etcd and storing the data. A power loss in this window leaves a stuck member. */
+const DATA_WRITE_DELAY_MS = 500;
 
 export async function serveJoinApi(options: {
   readonly port: number;
@@ -35,7 +38,7 @@ export async function serveJoinApi(options: {
   readonly pki: Pki;
   readonly store: Store;
   readonly hasLeader: () => boolean;
-  /** Where this controller's etcd listens. */
+  /** The address on which this controller's etcd listens. */
   readonly peerAddress: string;
   readonly host?: string;
 }): Promise<TlsListener> {
@@ -45,7 +48,7 @@ export async function serveJoinApi(options: {
   return await listenTls(
     { port: options.port, ...host, pair: options.pki.joinApi, ca: options.pki.ca.cert },
     async (call) => {
-      // k0s asks the API server about the token, which without a majority does not answer.
+      // k0s verifies the token with the API server, which does not respond without a quorum.
       while (!hasLeader()) await Bun.sleep(500);
       if (call.bearer === undefined || bootstrapToken(store, call.bearer) !== "controller")
         return { status: 401, json: { message: "Unauthorized" } };
@@ -53,8 +56,8 @@ export async function serveJoinApi(options: {
         return {
           status: 200,
           json: {
-            ...Object.fromEntries(SHARED.map((name) => [name, shared(name)])),
-            // What k0s gives, under its own names.
+            ...Object.fromEntries(SHARED_PKI_FILES.map((name) => [name, shared(name)])),
+            // These two fields have the names that the real k0s uses.
             cert: Buffer.from(shared("ca.crt")).toString("base64"),
             key: Buffer.from(shared("ca.key")).toString("base64"),
           },
@@ -66,7 +69,7 @@ export async function serveJoinApi(options: {
       const refused = refusedMember(before, url);
       if (refused !== undefined) return { status: 500, text: `etcd member add as learner failed: ${refused}` };
       const members: Members = [...before, { name: "", url, isLearner: true }];
-      // Known to all before the new one counts, as etcd would have it.
+      // As in etcd, all members learn of the new one before it counts.
       const via = peerUrl(options.peerAddress);
       await changeMembers(dataDir, via, members);
       return { status: 200, json: { members, via, revision: store.revision(), objects: store.dump() } };
@@ -74,19 +77,19 @@ export async function serveJoinApi(options: {
   );
 }
 
-/** Fetches the CA and the datastore of the cluster; what a controller with a token does before it starts. */
+/** Fetches the cluster's CA and datastore, as a controller with a join token does before it starts. */
 export async function joinControlPlane(token: KubeConfig, dataDir: string, config: ClusterConfig): Promise<void> {
   if (token.user !== "controller-bootstrap")
     throw new SimError(
       `failed to join controller: failed to create join client: wrong token type ${token.user}, expected type: controller-bootstrap`,
     );
   log("info", `Joining existing cluster via ${token.server}`);
-  const shared = await insist(
+  const shared = await requestWithRetries(
     `failed to join controller: failed to join existing cluster via ${token.server}`,
     { token, method: "GET", path: "/v1beta1/ca" },
     stackDelayMs,
   );
-  for (const name of SHARED) {
+  for (const name of SHARED_PKI_FILES) {
     const content = (shared as Record<string, string>)[name] ?? "";
     const path = join(dataDir, "pki", name);
     mkdirSync(dirname(path), { recursive: true });
@@ -94,7 +97,7 @@ export async function joinControlPlane(token: KubeConfig, dataDir: string, confi
   }
   log("info", `Synchronizing etcd config with existing cluster via ${token.server}`);
   const peerAddress = peerUrl(textAt(config, "spec", "storage", "etcd", "peerAddress"));
-  const joined = await insist(
+  const joined = await requestWithRetries(
     `failed to start controller node components: failed to sync etcd config: failed to synchronize etcd config with existing cluster via ${token.server}`,
     { token, method: "POST", path: "/v1beta1/etcd/members", body: { node: memberName(config), peerAddress } },
     (tries) => Math.min(1000 * 2 ** (tries - 1), 60_000),
@@ -105,12 +108,12 @@ export async function joinControlPlane(token: KubeConfig, dataDir: string, confi
     readonly revision: number;
     readonly objects: readonly KubeObject[];
   };
-  // A member that was restored with the k0s.yaml of another machine is listed where nobody listens.
+  // A member that was restored with another machine's k0s.yaml is listed at an address where nothing listens.
   if (!members.some(({ url }) => url === via))
     throw new SimError("failed to start controller node components: discovery failed: error validating peerURLs");
-  // As a power cut would end it, in the half second that matters.
+  // This fault simulates a power loss in the critical half second.
   if (fault("join-cut") !== undefined) process.exit(137);
-  await pause(DATA_MS);
+  await pause(DATA_WRITE_DELAY_MS);
   writeMembers(dataDir, members);
   const store = openStore(join(dataDir, DATASTORES.etcd));
   store.load(objects, revision);
@@ -118,38 +121,38 @@ export async function joinControlPlane(token: KubeConfig, dataDir: string, confi
   log("info", `joined the control plane as ${memberName(config)}`, "etcd");
 }
 
-interface Asked {
+interface JoinRequest {
   readonly token: KubeConfig;
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly body?: unknown;
 }
 
-/** Ten times, whatever the reason; nothing of it is logged. */
-async function insist(
-  failing: string,
-  { token, method, path, body }: Asked,
+/** Tries the request up to ten times, whatever the error, and logs none of the attempts. */
+async function requestWithRetries(
+  errorPrefix: string,
+  { token, method, path, body }: JoinRequest,
   delayMs: (tries: number) => number,
 ): Promise<unknown> {
   const verb = method === "GET" ? "Get" : "Post";
   for (let tries = 1; ; tries += 1) {
-    const answer = await callApi(token, method, path, body, REQUEST_MS).catch(
-      (error: unknown) => `${verb} ${JSON.stringify(`${token.server}${path}`)}: ${reasonOf(error)}`,
+    const response = await callApi(token, method, path, body, REQUEST_TIMEOUT_MS).catch(
+      (error: unknown) => `${verb} ${JSON.stringify(`${token.server}${path}`)}: ${formatNetworkError(error)}`,
     );
-    if (typeof answer !== "string" && answer.status === 200) return answer.body;
-    const why = typeof answer === "string" ? answer : refusalOf(answer);
-    if (tries === STACK_TRIES) throw new SimError(`${failing}: ${why}`);
+    if (typeof response !== "string" && response.status === 200) return response.body;
+    const reason = typeof response === "string" ? response : formatResponseError(response);
+    if (tries === STACK_TRIES) throw new SimError(`${errorPrefix}: ${reason}`);
     await pause(delayMs(tries));
   }
 }
 
-/** As Kubernetes' client tells an answer. */
-const refusalOf = ({ status, body }: ApiReply): string =>
+/** Formats an error response as the Kubernetes client does. */
+const formatResponseError = ({ status, body }: ApiReply): string =>
   status === 401
     ? "the server has asked for the client to provide credentials"
     : `an error on the server (${JSON.stringify(typeof body === "string" ? body : JSON.stringify(body))}) has prevented the request from succeeding`;
 
-function reasonOf(error: unknown): string {
+function formatNetworkError(error: unknown): string {
   const { name = "", code = "", message = "" } = error as { name?: string; code?: string; message?: string };
   if (name === "TimeoutError") return "context deadline exceeded";
   if (/CERT|SELF_SIGNED|ISSUER|SIGNATURE/.test(code))

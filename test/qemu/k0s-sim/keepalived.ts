@@ -1,4 +1,6 @@
-/** The control plane's address: the real keepalived, on the configuration k0s would write. */
+/**
+ * Provides the control plane's virtual IP by running the real keepalived with the configuration that k0s would write.
+ */
 import { mkdirSync, writeFileSync } from "node:fs";
 import type { ClusterConfig } from "./config.ts";
 import { at, cardByMac, defaultRouteCard, listAt, numberAt, textAt } from "./config-values.ts";
@@ -7,8 +9,8 @@ import { log, rooted, simRoot } from "./stand-in.ts";
 export function keepalivedConfig(config: ClusterConfig): string {
   const cplb = at(config, "spec", "network", "controlPlaneLoadBalancing", "keepalived");
   const blocks = listAt(cplb, "vrrpInstances").map((instance, index) => {
-    const given = textAt(instance, "interface");
-    const card = given === "" ? defaultRouteCard() : (cardByMac(given) ?? given);
+    const configured = textAt(instance, "interface");
+    const nic = configured === "" ? defaultRouteCard() : (cardByMac(configured) ?? configured);
     const peers = listAt(instance, "unicastPeers").map(String);
     const unicast =
       peers.length === 0
@@ -16,7 +18,7 @@ export function keepalivedConfig(config: ClusterConfig): string {
         : `  unicast_src_ip ${textAt(instance, "unicastSourceIP")}\n  unicast_peer {\n${peers.map((peer) => `    ${peer}\n`).join("")}  }\n`;
     return `vrrp_instance k0s-vip-${index} {
   state BACKUP
-  interface ${card ?? ""}
+  interface ${nic ?? ""}
   virtual_router_id ${numberAt(instance, 51 + index, "virtualRouterID")}
   priority 200
   advert_int ${numberAt(instance, 1, "advertIntervalSeconds")}
@@ -31,7 +33,7 @@ ${listAt(instance, "virtualIPs")
 }
 `;
   });
-  // No keepalived user is made by k0s: it runs as root.
+  // k0s creates no keepalived user, so keepalived runs as root.
   return `global_defs {\n  script_user root\n}\n${blocks.join("")}`;
 }
 
@@ -45,7 +47,7 @@ export function startKeepalived(config: ClusterConfig): { readonly stop: () => v
   const path = rooted("/run/k0s/keepalived.conf");
   mkdirSync(rooted("/run/k0s"), { recursive: true });
   writeFileSync(path, keepalivedConfig(config), { mode: 0o600 });
-  // Below another root this is somebody's own machine: its cards are left alone.
+  // With a different root directory, this is a developer's machine, whose network interfaces must not be touched.
   if (simRoot() !== "") return undefined;
   const program = Bun.which("keepalived", { PATH: `${process.env["PATH"] ?? ""}:/usr/sbin:/sbin` });
   if (program === null) {
@@ -53,22 +55,22 @@ export function startKeepalived(config: ClusterConfig): { readonly stop: () => v
     return undefined;
   }
   const argv = [program, "--dont-fork", "--use-file", path, "--no-syslog", "--log-console"];
-  let isWanted = true;
+  let shouldRun = true;
   let child: Bun.Subprocess | undefined;
   const start = (): void => {
     child = Bun.spawn([...argv, "--pid", rooted("/run/k0s/keepalived.pid")], { stdout: "inherit", stderr: "inherit" });
     log("info", `started keepalived, pid ${child.pid}`, "CPLB");
     void child.exited.then(async (code) => {
-      if (!isWanted) return;
+      if (!shouldRun) return;
       log("warning", `keepalived exited with ${code}, restarting`, "CPLB");
       await Bun.sleep(5000);
-      if (isWanted) start();
+      if (shouldRun) start();
     });
   };
   start();
   return {
     stop: () => {
-      isWanted = false;
+      shouldRun = false;
       child?.kill("SIGTERM");
     },
   };

@@ -1,4 +1,4 @@
-/** `k0s kubeconfig admin`. */
+/** Simulates `k0s kubeconfig admin`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadConfig } from "./config.ts";

@@ -1,4 +1,4 @@
-/** `kubectl get -f`: the objects that a file names, each as the cluster has it. */
+/** Reads the file that kubectl's `-f` flag names, or standard input for `-`. */
 import { readFileSync } from "node:fs";
 import { parseAllDocuments } from "yaml";
 import { callApi, type KubeConfig } from "./api-client.ts";
@@ -9,7 +9,7 @@ import { type KubeObject, pathOf, type Resource, resourceOf } from "./resources.
 export const readNamed = async (file: string): Promise<string> =>
   file === "-" ? await Bun.stdin.text() : readFileSync(file, "utf8");
 
-/** As JSON, whatever is asked for. */
+/** Simulates `kubectl get -f`: fetches the objects that a manifest names. The output is always JSON. */
 export async function getNamed(
   config: KubeConfig,
   resources: readonly Resource[],
@@ -35,9 +35,9 @@ export async function getNamed(
       errors.push(`Error from server (${textAt(reply.body, "reason")}): ${textAt(reply.body, "message")}`);
     }
   }
-  const answer = items.length === 1 ? items[0] : { apiVersion: "v1", kind: "List", items };
+  const output = items.length === 1 ? items[0] : { apiVersion: "v1", kind: "List", items };
   return {
-    out: items.length === 0 ? "" : `${JSON.stringify(answer, null, 4)}\n`,
+    out: items.length === 0 ? "" : `${JSON.stringify(output, null, 4)}\n`,
     err: errors.map((error) => `${error}\n`).join(""),
     exitCode: errors.length === 0 ? 0 : 1,
   };

@@ -1,13 +1,20 @@
-/** How kubectl prints what it got. */
+/** Formats objects as kubectl prints them. */
 import { configYaml } from "./config.ts";
 import { at, listAt, textAt } from "./config-values.ts";
 import type { Parsed } from "./flags.ts";
 import type { KubeObject, Resource } from "./resources.ts";
 
-/** Tables, JSON, YAML, names, and a path of JSON. */
-export function show(parsed: Parsed, resource: Resource, items: readonly KubeObject[], isOne: boolean): string {
+/** Formats objects as a table, JSON, YAML, names or a JSONPath result, according to `--output`. */
+export function show(
+  parsed: Parsed,
+  resource: Resource,
+  items: readonly KubeObject[],
+  isSingleObject: boolean,
+): string {
   const output = parsed.text("output");
-  const value = isOne ? items[0] : { apiVersion: "v1", kind: "List", metadata: { resourceVersion: "" }, items };
+  const value = isSingleObject
+    ? items[0]
+    : { apiVersion: "v1", kind: "List", metadata: { resourceVersion: "" }, items };
   if (value === undefined) return "";
   if (output === "json") return `${JSON.stringify(value, null, 4)}\n`;
   if (output === "yaml") return configYaml(value);
@@ -65,25 +72,28 @@ function ageOf(object: KubeObject): string {
   return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`;
 }
 
-/** Plain paths: `{.items[*].metadata.name}`, `{.status.error}`; text around them is kept. */
+/**
+ * Renders a template with simple paths such as `{.items[*].metadata.name}` or `{.status.error}`. Text around them is
+ * kept.
+ */
 export function jsonPath(value: unknown, template: string): string {
   const [, before, path = "", body = "", after = ""] =
     /^([\s\S]*?)\{range ([^}]*)\}([\s\S]*?)\{end\}([\s\S]*)$/.exec(template) ?? [];
   if (before !== undefined) {
-    const each = found(value, path).map((item) => jsonPath(item, body));
+    const each = selectJsonPath(value, path).map((item) => jsonPath(item, body));
     return `${jsonPath(value, before)}${each.join("")}${jsonPath(value, after)}`;
   }
-  return template.replaceAll(/\{([^}]*)\}/g, (_whole, one: string) =>
-    one.startsWith('"')
-      ? String(JSON.parse(one))
-      : found(value, one)
+  return template.replaceAll(/\{([^}]*)\}/g, (_whole, expression: string) =>
+    expression.startsWith('"')
+      ? String(JSON.parse(expression))
+      : selectJsonPath(value, expression)
           .map((each) => (typeof each === "string" ? each : JSON.stringify(each)))
           .join(" "),
   );
 }
 
-/** What is at a path, `.items[*].metadata.name`. */
-function found(value: unknown, path: string): readonly unknown[] {
+/** Returns the values at a path such as `.items[*].metadata.name`. */
+function selectJsonPath(value: unknown, path: string): readonly unknown[] {
   let all: unknown[] = [value];
   for (const [, name, index] of path.matchAll(/\.((?:\\.|[^.[\]])+)|\[([^\]]+)\]/g)) {
     const key = (name ?? index ?? "").replaceAll("\\.", ".").replaceAll(/^['"]|['"]$/g, "");

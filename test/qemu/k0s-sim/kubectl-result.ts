@@ -1,4 +1,4 @@
-/** What a verb of kubectl prints, and how it exits. */
+/** The output and exit code of a simulated kubectl command. */
 export interface KubectlResult {
   readonly out: string;
   readonly err: string;

@@ -1,4 +1,4 @@
-/** `k0s kubectl`: the few verbs that tests and Corium use, with kubectl's texts and exit codes. */
+/** Simulates the few `k0s kubectl` commands that tests and Corium use, with kubectl's messages and exit codes. */
 import { parseAllDocuments } from "yaml";
 import { callApi, type ApiReply, type KubeConfig } from "./api-client.ts";
 import { listAt, textAt } from "./config-values.ts";
@@ -43,15 +43,15 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
   const config = { ...admin, server: parsed.text("server") || admin.server };
   try {
     if (verb === "get" && parsed.text("raw") !== "") return await getRaw(config, parsed.text("raw"));
-    if (verb === "logs" || verb === "exec") return await askPod(config, parsed, verb, words);
+    if (verb === "logs" || verb === "exec") return await runLogsOrExec(config, parsed, verb, words);
     const reply = await callApi(config, "GET", "/k0s-sim/resources");
     const context: Context = { config, parsed, resources: reply.body as readonly Resource[] };
     switch (verb) {
       case "get": {
         const file = parsed.text("filename");
         if (file === "") return await get(context, words);
-        const asked = { text: await readNamed(file), isMissingFine: parsed.isSet("ignore-not-found") };
-        return await getNamed(config, context.resources, asked);
+        const request = { text: await readNamed(file), isMissingFine: parsed.isSet("ignore-not-found") };
+        return await getNamed(config, context.resources, request);
       }
       case "delete":
         return await remove(context, words);
@@ -73,9 +73,9 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
   } catch (error) {
     if (error instanceof SimError) throw error;
     const address = config.server.replace("https://", "");
-    // kubectl looks for the kinds first, and logs each try.
-    const tried = `E1224 19:36:07.081023   24109 memcache.go:265] "Unhandled Error" err="couldn't get current server API group list: Get \\"${config.server}/api?timeout=32s\\": dial tcp ${address}: connect: connection refused"\n`;
-    const log = parsed.text("raw") === "" ? tried.repeat(5) : "";
+    // kubectl runs API discovery first, and logs each failed attempt.
+    const discoveryError = `E1224 19:36:07.081023   24109 memcache.go:265] "Unhandled Error" err="couldn't get current server API group list: Get \\"${config.server}/api?timeout=32s\\": dial tcp ${address}: connect: connection refused"\n`;
+    const log = parsed.text("raw") === "" ? discoveryError.repeat(5) : "";
     return failed(
       `${log}The connection to the server ${address} was refused - did you specify the right host or port?`,
     );
@@ -88,17 +88,17 @@ interface Context {
   readonly resources: readonly Resource[];
 }
 
-/** `get --raw /readyz`: the body as it is, or kubectl's words around what the server said. */
+/** Simulates `get --raw PATH`: prints the response body unchanged, or wraps an error in kubectl's message. */
 async function getRaw(config: KubeConfig, path: string): Promise<KubectlResult> {
   const { status, body } = await callApi(config, "GET", path);
   const text = typeof body === "string" ? body : JSON.stringify(body);
   if (status === 200) return { out: text, err: "", exitCode: 0 };
-  const said = `an error on the server (${JSON.stringify(text.trim())}) has prevented the request from succeeding`;
-  return failed(`Error from server (InternalError): ${said}`);
+  const message = `an error on the server (${JSON.stringify(text.trim())}) has prevented the request from succeeding`;
+  return failed(`Error from server (InternalError): ${message}`);
 }
 
-/** What only a kubelet knows: through the API server, and from there through an agent. */
-async function askPod(
+/** Simulates `logs` and `exec`, which go through the API server and a konnectivity agent to the kubelet. */
+async function runLogsOrExec(
   config: KubeConfig,
   parsed: Parsed,
   verb: "logs" | "exec",
@@ -116,13 +116,13 @@ async function askPod(
   return failed(`Error from server${reason === "" ? "" : ` (${reason})`}: ${message}`);
 }
 
-interface Wanted {
+interface ResourceSelection {
   readonly resource: Resource;
   readonly names: readonly string[];
 }
 
-/** `nodes`, `node/n1`, `charts.helm.k0sproject.io NAME NAME`. */
-function wanted(context: Context, words: readonly string[]): Wanted | KubectlResult {
+/** Parses arguments such as `nodes`, `node/n1` or `charts.helm.k0sproject.io NAME NAME`. */
+function parseSelection(context: Context, words: readonly string[]): ResourceSelection | KubectlResult {
   const [first = "", ...rest] = words;
   if (first === "") return failed("error: You must specify the type of resource");
   const [type = "", name] = first.split("/");
@@ -132,7 +132,7 @@ function wanted(context: Context, words: readonly string[]): Wanted | KubectlRes
   return { resource, names: name === undefined ? rest : [name, ...rest.map((each) => each.split("/").at(-1) ?? "")] };
 }
 
-const isResult = (value: Wanted | KubectlResult): value is KubectlResult => "exitCode" in value;
+const isResult = (value: ResourceSelection | KubectlResult): value is KubectlResult => "exitCode" in value;
 
 const namespaceOf = (context: Context, resource: Resource): string | undefined =>
   resource.isNamespaced && !context.parsed.isSet("all-namespaces") ? context.parsed.text("namespace") : undefined;
@@ -140,8 +140,8 @@ const namespaceOf = (context: Context, resource: Resource): string | undefined =
 const serverError = (reply: ApiReply): string =>
   `Error from server (${textAt(reply.body, "reason") || "InternalError"}): ${textAt(reply.body, "message")}`;
 
-/** Those that the selector fits, if one is given. */
-async function listed(
+/** Lists the objects of a resource, filtered by the label selector if there is one. */
+async function listBySelector(
   context: Context,
   resource: Resource,
 ): Promise<{ readonly items: readonly KubeObject[]; readonly refused?: string }> {
@@ -153,7 +153,7 @@ async function listed(
 }
 
 async function get(context: Context, words: readonly string[]): Promise<KubectlResult> {
-  const target = wanted(context, words);
+  const target = parseSelection(context, words);
   if (isResult(target)) return target;
   const { parsed, config } = context;
   const { resource, names } = target;
@@ -161,7 +161,7 @@ async function get(context: Context, words: readonly string[]): Promise<KubectlR
   const items: KubeObject[] = [];
   const errors: string[] = [];
   if (names.length === 0) {
-    const found = await listed(context, resource);
+    const found = await listBySelector(context, resource);
     if (found.refused !== undefined) return failed(found.refused);
     items.push(...found.items);
   }
@@ -182,12 +182,12 @@ async function get(context: Context, words: readonly string[]): Promise<KubectlR
 }
 
 async function remove(context: Context, words: readonly string[]): Promise<KubectlResult> {
-  const target = wanted(context, words);
+  const target = parseSelection(context, words);
   if (isResult(target)) return target;
   const { parsed, config } = context;
   const names = [...target.names];
   if (parsed.text("selector") !== "") {
-    const { items, refused } = await listed(context, target.resource);
+    const { items, refused } = await listBySelector(context, target.resource);
     if (refused !== undefined) return failed(refused);
     names.push(...items.map(({ metadata }) => metadata.name));
     if (names.length === 0) return { out: "No resources found\n", err: "", exitCode: 0 };
@@ -199,7 +199,7 @@ async function remove(context: Context, words: readonly string[]): Promise<Kubec
     if (reply.status === 404 && parsed.isSet("ignore-not-found")) continue;
     if (reply.status !== 200) return { ...failed(serverError(reply)), out };
     out += `${shortName(target.resource)} "${name}" deleted\n`;
-    // A finalizer may hold it: kubectl waits, without end unless told otherwise.
+    // A finalizer can delay the deletion. kubectl waits indefinitely unless `--wait=false` is set.
     while (parsed.isSet("wait") && (await callApi(config, "GET", path)).status === 200) await Bun.sleep(250);
   }
   return { out, err: "", exitCode: 0 };
@@ -211,7 +211,7 @@ async function apply(context: Context, isCreating: boolean): Promise<KubectlResu
   for (const document of parseAllDocuments(text)) {
     const object = document.toJS() as KubeObject | null;
     if (object === null) continue;
-    // A definition earlier in the file makes its kind known.
+    // The resources are fetched again because a CRD earlier in the file may have added a kind.
     const resources = (await callApi(context.config, "GET", "/k0s-sim/resources")).body as readonly Resource[];
     const resource = resourceOf(resources, object);
     if (resource === undefined)
@@ -225,18 +225,18 @@ async function apply(context: Context, isCreating: boolean): Promise<KubectlResu
       ? (object.metadata.namespace ?? context.parsed.text("namespace"))
       : undefined;
     const path = pathOf(resource, namespace, object.metadata.name);
-    const isThere = !isCreating && (await callApi(context.config, "GET", path)).status === 200;
-    const reply = isThere
+    const exists = !isCreating && (await callApi(context.config, "GET", path)).status === 200;
+    const reply = exists
       ? await callApi(context.config, "PATCH", path, object)
       : await callApi(context.config, "POST", pathOf(resource, namespace), object);
     if (reply.status >= 300) return { ...failed(serverError(reply)), out };
-    out += `${shortName(resource)}/${object.metadata.name} ${isThere ? "configured" : "created"}\n`;
+    out += `${shortName(resource)}/${object.metadata.name} ${exists ? "configured" : "created"}\n`;
   }
   return { out, err: "", exitCode: 0 };
 }
 
 async function patch(context: Context, words: readonly string[]): Promise<KubectlResult> {
-  const target = wanted(context, words);
+  const target = parseSelection(context, words);
   if (isResult(target)) return target;
   const name = target.names[0] ?? "";
   const subresource = context.parsed.text("subresource");

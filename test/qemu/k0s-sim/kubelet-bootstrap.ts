@@ -1,17 +1,20 @@
-/** TLS bootstrap: the join token becomes a certificate of this node. A token that is refused is tried for ever. */
+/**
+ * Simulates the kubelet's TLS bootstrap, which exchanges the join token for a node certificate. A refused token is
+ * retried forever.
+ */
 import type { KubeConfig } from "./api-client.ts";
 import { pacedClock, pause } from "./pace.ts";
 
 const RETRY_MS = 2000;
-const COMPLAIN_MS = 60_000;
+const TIMEOUT_LOG_INTERVAL_MS = 60_000;
 
-/** As the kubelet's own library logs. */
+/** Logs an error in the kubelet's klog format. */
 const klog = (line: number, message: string, error: string): void => {
   const time = new Date().toISOString().replace(/^\d+-(\d+)-(\d+)T(.*)Z$/, "$1$2 $3000");
   process.stderr.write(`E${time} ${process.pid} bootstrap.go:${line}] "${message}" err=${JSON.stringify(error)}\n`);
 };
 
-async function ask(config: KubeConfig, name: string): Promise<KubeConfig | string> {
+async function requestCertificate(config: KubeConfig, name: string): Promise<KubeConfig | string> {
   try {
     const response = await fetch(`${config.server}/k0s-sim/kubelet-certificate`, {
       method: "POST",
@@ -30,21 +33,21 @@ async function ask(config: KubeConfig, name: string): Promise<KubeConfig | strin
   }
 }
 
-/** Undefined once nobody wants it any more. */
+/** Returns the node's credentials, or undefined if `shouldContinue` turns false first. */
 export async function bootstrapKubelet(
   config: KubeConfig,
   name: string,
-  isWanted: () => boolean,
+  shouldContinue: () => boolean,
 ): Promise<KubeConfig | undefined> {
   const nowMs = pacedClock();
-  let complainedMs = nowMs();
-  while (isWanted()) {
-    const answer = await ask(config, name);
-    if (typeof answer !== "string") return answer;
-    klog(297, "Failed to connect to apiserver", answer);
-    if (nowMs() - complainedMs >= COMPLAIN_MS) {
+  let lastTimeoutLogMs = nowMs();
+  while (shouldContinue()) {
+    const result = await requestCertificate(config, name);
+    if (typeof result !== "string") return result;
+    klog(297, "Failed to connect to apiserver", result);
+    if (nowMs() - lastTimeoutLogMs >= TIMEOUT_LOG_INTERVAL_MS) {
       klog(251, "Error waiting for apiserver to come up", "timed out waiting to connect to apiserver");
-      complainedMs = nowMs();
+      lastTimeoutLogMs = nowMs();
     }
     await pause(RETRY_MS);
   }

@@ -5,44 +5,44 @@ import { join } from "node:path";
 import { createElection, type Election } from "./leases.ts";
 import { openStore, type Store } from "./store.ts";
 
-let folder: string;
+let directory: string;
 let store: Store;
 let nowMs: number;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "leases-"));
-  store = openStore(join(folder, "db"));
+  directory = mkdtempSync(join(tmpdir(), "leases-"));
+  store = openStore(join(directory, "db"));
   nowMs = 0;
 });
 afterEach(() => {
   store.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
-const run = (): Election => createElection({ store, isLeader: () => true, nowMs: () => nowMs });
-/** Seconds from now until it leads. */
-function untilLeads(election: Election): number {
-  const beganMs = nowMs;
+const startElection = (): Election => createElection({ store, isLeader: () => true, nowMs: () => nowMs });
+/** Returns the number of seconds until this candidate becomes the leader. */
+function secondsUntilLeader(election: Election): number {
+  const startedMs = nowMs;
   while (!election.look()) nowMs += 1000;
-  return (nowMs - beganMs) / 1000;
+  return (nowMs - startedMs) / 1000;
 }
 
-describe("who applies add-ons and manifests", () => {
-  test("after a leader that was killed is nobody for a minute", () => {
-    const first = run();
-    expect(untilLeads(first)).toBe(0);
+describe("the leader election for add-ons and manifests", () => {
+  test("has no leader for a minute after the leader is killed", () => {
+    const first = startElection();
+    expect(secondsUntilLeader(first)).toBe(0);
     nowMs += 5000;
-    expect(untilLeads(run())).toBe(60);
-    // The first comes back to find that another one leads.
+    expect(secondsUntilLeader(startElection())).toBe(60);
+    // The first candidate returns and finds that another one leads.
     expect(first.look()).toBe(false);
   });
-  test("after one that was stopped is the next one at once", () => {
-    const first = run();
+  test("elects the next candidate immediately after a clean stop", () => {
+    const first = startElection();
     first.look();
     first.release();
-    expect(untilLeads(run())).toBe(0);
+    expect(secondsUntilLeader(startElection())).toBe(0);
   });
-  test("is the same one as long as it renews its lease", () => {
-    const [first, second] = [run(), run()];
+  test("keeps the same leader while it renews its lease", () => {
+    const [first, second] = [startElection(), startElection()];
     for (let time = 0; time < 300; time += 1) {
       expect([first.look(), second.look()]).toEqual([true, false]);
       nowMs += 1000;

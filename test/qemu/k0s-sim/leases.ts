@@ -1,7 +1,7 @@
 /**
- * The leases by which k0s counts its controllers and names their leader, in kube-node-lease: `k0s-ctrl-NAME` of each,
- * `k0s-endpoint-reconciler` of who leads; both held by the id of this run. Who leads applies add-ons and manifests. The
- * lease of one that was killed goes on for a minute, and until then nobody does.
+ * Simulates the leases in kube-node-lease with which k0s counts its controllers (`k0s-ctrl-NAME`) and elects a leader
+ * (`k0s-endpoint-reconciler`). Both are held under an ID of the current process. The leader applies add-ons and
+ * manifests. A killed leader's lease lasts another minute, during which nothing is applied.
  */
 import { randomBytes } from "node:crypto";
 import { callApi, type KubeConfig } from "./api-client.ts";
@@ -13,11 +13,11 @@ import { log } from "./stand-in.ts";
 import type { Store } from "./store.ts";
 
 const NAMESPACE = "kube-node-lease";
-const LEADER = "k0s-endpoint-reconciler";
+const LEADER_LEASE = "k0s-endpoint-reconciler";
 const DURATION_SECONDS = 60;
-/** Seldom: each renewal is a write that every follower copies. */
+/** Renewals are infrequent because every follower has to copy each write. */
 const RENEW_MS = 20_000;
-const LOOK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
 const leaseObject = (name: string, holderIdentity: string): KubeObject => ({
   apiVersion: "coordination.k8s.io/v1",
@@ -32,13 +32,13 @@ const leaseObject = (name: string, holderIdentity: string): KubeObject => ({
 
 export interface Election {
   readonly run: string;
-  /** Looks at the leader's lease, and takes, renews or gives it back; gives whether this run leads. */
+  /** Checks the leader lease, and acquires or renews it if possible. Returns whether this process is the leader. */
   look(): boolean;
-  /** Before it ends: the next one need not wait. */
+  /** Releases the lease before exit, so that the next leader does not have to wait. */
   release(): void;
 }
 
-/** Only a member that leads etcd stands for it: it alone writes here. */
+/** Creates the election. Only the etcd leader is a candidate, because only it can write to its local store. */
 export function createElection(options: {
   readonly store: Store;
   readonly isLeader: () => boolean;
@@ -46,15 +46,15 @@ export function createElection(options: {
 }): Election {
   const { store, isLeader, nowMs } = options;
   const run = randomBytes(32).toString("hex");
-  /** Another's, by this machine's own clock. */
+  /** The last seen state of another holder's lease, timed by the local clock. */
   let seen = { text: "", sinceMs: 0 };
   let renewedMs = 0;
   const read = (): KubeObject | undefined => {
     const leases = findResource(store.resources(), "leases");
-    return leases === undefined ? undefined : store.get(leases, NAMESPACE, LEADER);
+    return leases === undefined ? undefined : store.get(leases, NAMESPACE, LEADER_LEASE);
   };
   const take = (): boolean => {
-    store.put(leaseObject(LEADER, run));
+    store.put(leaseObject(LEADER_LEASE, run));
     renewedMs = nowMs();
     return true;
   };
@@ -71,13 +71,13 @@ export function createElection(options: {
       return nowMs() - seen.sinceMs >= DURATION_SECONDS * 1000 && take();
     },
     release: () => {
-      if (isLeader() && textAt(read(), "spec", "holderIdentity") === run) store.put(leaseObject(LEADER, ""));
+      if (isLeader() && textAt(read(), "spec", "holderIdentity") === run) store.put(leaseObject(LEADER_LEASE, ""));
     },
   };
 }
 
 export interface Leases {
-  /** Whether this run applies add-ons and manifests. */
+  /** Returns whether this process is the leader, which applies add-ons and manifests. */
   leads(): boolean;
   stop(): void;
 }
@@ -86,7 +86,7 @@ export function startLeases(options: {
   readonly name: string;
   readonly store: Store;
   readonly cluster: Cluster;
-  /** To write where the leader is. */
+  /** The credentials for writing through the etcd leader's API. */
   readonly admin: KubeConfig;
 }): Leases {
   const { name, store, cluster, admin } = options;
@@ -97,7 +97,7 @@ export function startLeases(options: {
   let isLeading = false;
   let writing: Promise<unknown> | undefined;
 
-  /** The first one leads to the others: where another controller is etcd's leader it is written there. */
+  /** Writes the lease to the local store, or through the API of the etcd leader if that is another controller. */
   async function write(object: KubeObject): Promise<void> {
     const leader = cluster.leader();
     const resource = findResource(store.resources(), "leases");
@@ -111,23 +111,23 @@ export function startLeases(options: {
     renewedMs = nowMs();
   }
 
-  const told = (error: unknown): void => log("warning", String(error), "leaderelection");
-  /** This run's own may have been written over with an older state of the cluster. */
-  const isKept = (): boolean => {
+  const logWarning = (error: unknown): void => log("warning", String(error), "leaderelection");
+  /** Also checks the holder, because an older state of the cluster may have overwritten this process's lease. */
+  const isLeaseCurrent = (): boolean => {
     const leases = findResource(store.resources(), "leases");
     const found = leases === undefined ? undefined : store.get(leases, NAMESPACE, lease);
     return textAt(found, "spec", "holderIdentity") === election.run && nowMs() - renewedMs < RENEW_MS;
   };
   const repeated = repeat(
-    LOOK_MS,
+    POLL_INTERVAL_MS,
     () => {
-      if (!isKept())
+      if (!isLeaseCurrent())
         writing ??= write(leaseObject(lease, election.run))
-          .catch(told)
+          .catch(logWarning)
           .finally(() => (writing = undefined));
       isLeading = election.look();
     },
-    told,
+    logWarning,
   );
   return {
     leads: () => isLeading && cluster.isLeader(),

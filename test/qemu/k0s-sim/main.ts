@@ -1,5 +1,5 @@
-/** The command line of the stand-in. */
-// Here, as the bundle runs it after the certificates' library otherwise.
+/** The command line of the k0s simulator. */
+// This import has to be here, because the bundle would otherwise run it after the certificate library.
 import "reflect-metadata";
 import { configYaml, loadConfig } from "./config.ts";
 import { CONFIG, CONTROLLER, FEATURE_GATES, INSTALL, WORKER } from "./flag-sets.ts";
@@ -9,7 +9,7 @@ import { BANNER, recordCall, rooted, SIM_VERSION, SimError } from "./stand-in.ts
 import { statusCommand } from "./status.ts";
 import { existsSync } from "node:fs";
 
-// The variable was for the runtime, not for what this starts.
+// The variable is meant for this runtime, and must not reach child processes.
 delete process.env["BUN_BE_BUN"];
 
 const HELP = `${BANNER}
@@ -51,7 +51,7 @@ async function configCommand(argv: readonly string[]): Promise<void> {
   throw new SimError(`unknown command "${verb}" for "k0s config"`);
 }
 
-/** Silent when all is well. */
+/** Validates a configuration file, and prints nothing if it is valid. */
 async function validate(argv: readonly string[]): Promise<void> {
   const parsed = parseFlags([CONFIG, FEATURE_GATES], argv);
   const path = parsed.given.get("config");
@@ -80,7 +80,7 @@ async function main(argv: readonly string[]): Promise<number> {
       await configCommand(rest);
       return 0;
     case "status":
-      // k0s waits for the socket and for nothing else: the first SIGTERM does not end it.
+      // k0s waits only for the socket here, so the first SIGTERM does not stop it.
       process.once("SIGTERM", () => undefined);
       out(await statusCommand(rest));
       return 0;
@@ -131,7 +131,7 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** Not awaited at the top: byte code is made of no such module. */
+/** This is not awaited at the top level, because Bun cannot compile a module with top-level await to bytecode. */
 async function runAndExit(argv: readonly string[]): Promise<never> {
   try {
     process.exitCode = await main(argv);

@@ -7,14 +7,14 @@ import { findResource } from "./resources.ts";
 import { openStore } from "./store.ts";
 import { nodeController } from "./workload.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "nodes-"));
-const store = openStore(join(folder, "db"));
+const directory = mkdtempSync(join(tmpdir(), "nodes-"));
+const store = openStore(join(directory, "db"));
 afterAll(() => {
   store.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
-const post = (lastHeartbeatTime: string): unknown =>
+const postHeartbeat = (lastHeartbeatTime: string): unknown =>
   store.put({
     apiVersion: "v1",
     kind: "Node",
@@ -22,30 +22,30 @@ const post = (lastHeartbeatTime: string): unknown =>
     status: { conditions: [{ type: "Ready", status: "True", lastHeartbeatTime }] },
   });
 
-function ready(): unknown {
+function readReadyStatus(): unknown {
   const nodes = findResource(store.resources(), "nodes");
   const node = nodes === undefined ? undefined : store.get(nodes, undefined, "w1");
   return at((at(node, "status", "conditions") as readonly unknown[])[0], "status");
 }
 
-describe("the stand-in's node controller", () => {
-  test("a node whose clock is hours behind the leader's flapped between Ready and Unknown: only its silence counts", () => {
+describe("the simulator's node controller", () => {
+  test("marks a node Unknown only when its heartbeats stop, even if its clock is hours behind", () => {
     let nowMs = 0;
-    const look = nodeController(store, () => nowMs);
+    const poll = nodeController(store, () => nowMs);
     for (const time of ["2020-01-01T00:00:00.000Z", "2020-01-01T00:00:05.000Z"]) {
-      post(time);
+      postHeartbeat(time);
       nowMs += 39_000;
-      look();
-      expect(ready()).toBe("True");
+      poll();
+      expect(readReadyStatus()).toBe("True");
     }
     nowMs += 39_000;
-    look();
-    expect(ready()).toBe("True");
+    poll();
+    expect(readReadyStatus()).toBe("True");
     nowMs += 1000;
-    look();
-    expect(ready()).toBe("Unknown");
-    post("2020-01-01T00:00:10.000Z");
-    look();
-    expect(ready()).toBe("True");
+    poll();
+    expect(readReadyStatus()).toBe("Unknown");
+    postHeartbeat("2020-01-01T00:00:10.000Z");
+    poll();
+    expect(readReadyStatus()).toBe("True");
   });
 });

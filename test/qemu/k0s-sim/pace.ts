@@ -1,24 +1,26 @@
 /**
- * How long k0s's own waits take: as long as the real one was seen to wait. A test that can't spend minutes puts the file
- * `speed` among the faults (stand-in.ts), which says how many times quicker they are.
+ * Times the simulator's waits, which by default last as long as those observed in the real k0s. A test that cannot
+ * spend minutes sets the `speed` fault (simulator.ts) to a speed-up factor.
  */
 import { fault } from "./stand-in.ts";
 
-function speed(): number {
-  const wanted = Number(fault("speed") ?? "1");
-  return wanted > 0 ? wanted : 1;
+function readSpeedFactor(): number {
+  const factor = Number(fault("speed") ?? "1");
+  return factor > 0 ? factor : 1;
 }
 
-export const pause = (ms: number): Promise<void> => Bun.sleep(ms / speed());
+export const pause = (ms: number): Promise<void> => Bun.sleep(ms / readSpeedFactor());
 
-/** Milliseconds of that time; a change of speed counts from the next question on. */
+/**
+ * Returns a clock in milliseconds that runs at the simulator's speed. A change of speed applies from the next reading.
+ */
 export function pacedClock(monotonicMs: () => number = () => performance.now()): () => number {
   let atMs = 0;
-  let lookedMs = monotonicMs();
+  let lastReadMs = monotonicMs();
   return () => {
     const nowMs = monotonicMs();
-    atMs += (nowMs - lookedMs) * speed();
-    lookedMs = nowMs;
+    atMs += (nowMs - lastReadMs) * readSpeedFactor();
+    lastReadMs = nowMs;
     return atMs;
   };
 }
@@ -27,22 +29,22 @@ export interface Repeated {
   stop(): void;
 }
 
-/** Looks now, and then again and again; what goes wrong in one look is told. */
-export function repeat(everyMs: number, look: () => void, told: (error: unknown) => void): Repeated {
-  let isWanted = true;
+/** Calls `poll` immediately and then repeatedly. An error is passed to `onError` and does not stop the loop. */
+export function repeat(everyMs: number, poll: () => void, onError: (error: unknown) => void): Repeated {
+  let isRunning = true;
   void (async () => {
-    while (isWanted) {
+    while (isRunning) {
       try {
-        look();
+        poll();
       } catch (error) {
-        told(error);
+        onError(error);
       }
       await pause(everyMs);
     }
   })();
   return {
     stop: () => {
-      isWanted = false;
+      isRunning = false;
     },
   };
 }

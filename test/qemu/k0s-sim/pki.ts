@@ -1,4 +1,4 @@
-/** The certificates under <data-dir>/pki; what k0s made itself is issued anew when names ask for it. */
+/** Manages the certificates under <data-dir>/pki. Like k0s, it reissues a certificate that lacks a required name. */
 import { existsSync } from "node:fs";
 import { generateKeyPairSync } from "node:crypto";
 import { networkInterfaces } from "node:os";
@@ -15,7 +15,10 @@ export interface Pki {
   readonly joinApi: Pair;
 }
 
-/** api.address, externalAddress, sans, the VIPs, local addresses and the names of the service. */
+/**
+ * Returns the names for the API server's certificate: api.address, externalAddress, sans, the VIPs, local addresses and
+ * the Service's DNS names.
+ */
 export function wantedSans(config: ClusterConfig, hostname: string): readonly string[] {
   const instances = listAt(config, "spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances");
   const vips = instances
@@ -33,14 +36,14 @@ export function wantedSans(config: ClusterConfig, hostname: string): readonly st
     `kubernetes.default.svc.${domain}`,
     "localhost",
   ];
-  const given = listAt(config, "spec", "api", "sans").map(String);
+  const configured = listAt(config, "spec", "api", "sans").map(String);
   const all = [
     ...names,
     hostname,
     "127.0.0.1",
     textAt(config, "spec", "api", "address"),
     external,
-    ...given,
+    ...configured,
     ...vips,
     ...local,
   ];
@@ -74,9 +77,9 @@ export async function preparePki(dataDir: string, config: ClusterConfig, hostnam
 }
 
 export async function withSans(base: string, ca: Pair, commonName: string, sans: readonly string[]): Promise<Pair> {
-  const kept = readPair(base);
-  const has = new Set(kept === undefined ? [] : sansOf(kept.cert));
-  if (kept !== undefined && sans.every((name) => has.has(name))) return kept;
+  const existing = readPair(base);
+  const existingSans = new Set(existing === undefined ? [] : sansOf(existing.cert));
+  if (existing !== undefined && sans.every((name) => existingSans.has(name))) return existing;
   const pair = await issue(ca, { commonName, organization: "kubernetes", sans });
   writePair(base, pair);
   return pair;

@@ -1,4 +1,4 @@
-/** The checks of the host that make k0s refuse to start. */
+/** Simulates the pre-flight checks of the host that make k0s refuse to start. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { log, rooted, SimError } from "./stand-in.ts";
 
@@ -9,8 +9,8 @@ interface Rejection {
 
 function findRejections(isWorker: boolean): readonly Rejection[] {
   const found: Rejection[] = [];
-  const check = (probe: string, isFine: boolean, message: string): void => {
-    if (!isFine) found.push({ probe, message });
+  const check = (probe: string, isPassing: boolean, message: string): void => {
+    if (!isPassing) found.push({ probe, message });
   };
   const hosts = existsSync("/etc/hosts") ? readFileSync("/etc/hosts", "utf8") : "";
   check("Name resolution", /\slocalhost(?:\s|$)/m.test(hosts), "localhost is not in /etc/hosts");
@@ -24,7 +24,7 @@ function findRejections(isWorker: boolean): readonly Rejection[] {
     const controllers = "/sys/fs/cgroup/cgroup.controllers";
     const isV2 = existsSync(controllers);
     check("Control Groups", isV2, "cgroup v1 is not supported");
-    // cpuacct, devices and freezer are part of version 2 itself.
+    // cpuacct, devices and freezer are built into cgroup v2, so they need no check.
     const present = isV2 ? readFileSync(controllers, "utf8").trim().split(" ") : [];
     for (const name of ["cpu", "cpuset", "memory", "pids"])
       check(`cgroup controller "${name}"`, present.includes(name), "not available");

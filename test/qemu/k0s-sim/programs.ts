@@ -1,4 +1,4 @@
-/** Running other programs. */
+/** Runs external programs for the simulator. */
 export interface ProgramResult {
   readonly exitCode: number;
   readonly stdout: string;

@@ -1,4 +1,4 @@
-/** `k0s reset`: takes k0s off the host, and fails as it fails. */
+/** Simulates `k0s reset`, which removes k0s from the host, including its failure modes. */
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { loadConfig } from "./config.ts";
@@ -21,22 +21,22 @@ export async function resetCommand(argv: readonly string[]): Promise<void> {
   if (process.getuid?.() !== 0 && simRoot() === "") throw new SimError("this command must be run as root");
   if (isAlive(readRuntime().pid) || (await isRunning()))
     throw new SimError("another k0s process is still running, please stop k0s before reset");
-  // A configuration that can't be read stops it.
+  // As in k0s, an unreadable configuration aborts the reset.
   await loadConfig({ path: parsed.text("config") });
   const dataDir = rooted(resolve(parsed.text("data-dir")));
   const kubeletDir = parsed.text("kubelet-root-dir");
   const problems: string[] = [];
   for (const role of ["controller", "worker"] as const)
     if (existsSync(rooted(unitPath(role)))) await uninstallUnit(role);
-  const folders = [dataDir, ...(kubeletDir === "" ? [] : [rooted(resolve(kubeletDir))])];
-  for (const folder of folders) {
-    const [busy] = mountsBelow(folder);
-    // k0s goes down into mounts and deletes what is on them; only the mount point itself it can't.
-    for (const point of busy === undefined ? [] : [...mountsBelow(folder)].toReversed()) deleteWithin(point);
-    if (busy === undefined) rmSync(folder, { recursive: true, force: true });
-    else problems.push(`failed to delete ${folder}: unlinkat ${busy}: device or resource busy`);
+  const directories = [dataDir, ...(kubeletDir === "" ? [] : [rooted(resolve(kubeletDir))])];
+  for (const directory of directories) {
+    const [busy] = mountsBelow(directory);
+    // k0s descends into mounts and deletes their contents. It fails only on the mount point itself.
+    for (const point of busy === undefined ? [] : [...mountsBelow(directory)].toReversed()) deleteWithin(point);
+    if (busy === undefined) rmSync(directory, { recursive: true, force: true });
+    else problems.push(`failed to delete ${directory}: unlinkat ${busy}: device or resource busy`);
   }
-  // The data folder goes first, with runc in it: what is left under /run/k0s can't be taken down any more.
+  // k0s deletes the data directory first, including runc, so it can no longer unmount what remains under /run/k0s.
   if (fault("reset-busy") !== undefined)
     problems.push("failed to delete /run/k0s: unlinkat /run/k0s/containerd: device or resource busy");
   else rmSync(rooted("/run/k0s"), { recursive: true, force: true });
@@ -47,20 +47,20 @@ export async function resetCommand(argv: readonly string[]): Promise<void> {
   log("warning", "To ensure a full reset, a node reboot is recommended.");
 }
 
-function deleteWithin(folder: string): void {
-  for (const name of readdirSync(folder)) {
+function deleteWithin(directory: string): void {
+  for (const name of readdirSync(directory)) {
     try {
-      rmSync(join(folder, name), { recursive: true, force: true });
+      rmSync(join(directory, name), { recursive: true, force: true });
     } catch {
-      // Another mount point: what was on it is gone already.
+      // This is a nested mount point, whose contents were already deleted.
     }
   }
 }
 
-function mountsBelow(folder: string): readonly string[] {
+function mountsBelow(directory: string): readonly string[] {
   if (!existsSync("/proc/mounts")) return [];
   return readFileSync("/proc/mounts", "utf8")
     .split("\n")
     .map((line) => (line.split(" ")[1] ?? "").replaceAll("\\040", " "))
-    .filter((point) => point === folder || point.startsWith(`${folder}/`));
+    .filter((point) => point === directory || point.startsWith(`${directory}/`));
 }

@@ -1,4 +1,4 @@
-/** Kinds the stand-in's API knows, and their names in paths and on kubectl's command line. */
+/** The resource types that the simulator's API knows, and their names in URL paths and on kubectl's command line. */
 export interface Resource {
   readonly group: string;
   readonly version: string;
@@ -26,7 +26,7 @@ export interface KubeObject {
   readonly [key: string]: unknown;
 }
 
-/** Holds what was deleted together with what depends on it. */
+/** The finalizer that keeps a deleted object until its dependents are deleted too. */
 export const FOREGROUND = "foregroundDeletion";
 
 const rows = (group: string, version: string, isNamespaced: boolean, list: string): readonly Resource[] =>
@@ -64,9 +64,9 @@ export const BUILT_IN: readonly Resource[] = [
   ...rows("k0s.k0sproject.io", "v1beta1", true, "ClusterConfig"),
 ];
 
-/** Built in, and what CustomResourceDefinitions add. */
+/** Returns the built-in resource types and those that the CustomResourceDefinitions add. */
 export function allResources(definitions: readonly KubeObject[]): readonly Resource[] {
-  const own = definitions.map((definition): Resource => {
+  const custom = definitions.map((definition): Resource => {
     const spec = definition["spec"] as CrdSpec;
     const version = spec.versions.find((each) => each.storage === true) ?? spec.versions[0];
     const short = spec.names.shortNames?.[0];
@@ -79,7 +79,7 @@ export function allResources(definitions: readonly KubeObject[]): readonly Resou
       ...(short === undefined ? {} : { short }),
     };
   });
-  return [...BUILT_IN, ...own];
+  return [...BUILT_IN, ...custom];
 }
 
 interface CrdSpec {
@@ -89,7 +89,10 @@ interface CrdSpec {
   readonly versions: readonly { readonly name: string; readonly storage?: boolean }[];
 }
 
-/** As kubectl takes it: `chart`, `charts`, `charts.helm.k0sproject.io`, `no`. */
+/**
+ * Finds a resource type by any name that kubectl accepts, such as `chart`, `charts`, `charts.helm.k0sproject.io` or
+ * `no`.
+ */
 export function findResource(resources: readonly Resource[], name: string): Resource | undefined {
   const wanted = name.toLowerCase();
   const [plural = "", ...group] = wanted.split(".");

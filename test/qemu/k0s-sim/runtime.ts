@@ -1,4 +1,4 @@
-/** What a running k0s left for its other commands, and where its API is. */
+/** The runtime configuration that a running k0s writes for its other commands, and the URLs of its APIs. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { dirname, join } from "node:path";
@@ -24,19 +24,19 @@ export const dropRuntime = (): void => {
   rmSync(rooted(PATH), { force: true });
 };
 
-/** While k0s runs its commands take their settings from here, whatever flags say. */
+/** Reads the runtime configuration. While k0s runs, its commands use these settings and ignore their flags. */
 export function readRuntime(): Runtime {
-  const given = { dataDir: "/var/lib/k0s", configPath: "/etc/k0s/k0s.yaml", pid: 0 };
+  const defaults = { dataDir: "/var/lib/k0s", configPath: "/etc/k0s/k0s.yaml", pid: 0 };
   return existsSync(rooted(PATH))
-    ? { ...given, ...(JSON.parse(readFileSync(rooted(PATH), "utf8")) as Partial<Runtime>) }
-    : given;
+    ? { ...defaults, ...(JSON.parse(readFileSync(rooted(PATH), "utf8")) as Partial<Runtime>) }
+    : defaults;
 }
 
 export const isAlive = (pid: number): boolean => pid > 0 && existsSync(`/proc/${pid}`);
 
 const hostOf = (address: string): string => (isIP(address) === 6 ? `[${address}]` : address);
 
-/** An externalAddress with a port takes both, the API's and the join API's. */
+/** The port of an externalAddress overrides the ports of both the Kubernetes API and the join API. */
 function url(config: ClusterConfig, port: number): string {
   const external = textAt(config, "spec", "api", "externalAddress");
   if (/^(?:\[.*\]|[^:]+):\d+$/.test(external)) return `https://${external}`;
@@ -55,7 +55,7 @@ export function adminConfig(dataDir: string): KubeConfig {
       `failed to read admin config, is the control plane initialized on this node? open ${path}: no such file or directory`,
     );
   const config = parseKubeConfig(readFileSync(path, "utf8"));
-  // Tests of several controllers on one host: theirs do not listen on localhost.
+  // Tests that run several controllers on one host override the address, because those do not listen on localhost.
   const server = process.env["K0S_SIM_API"];
   return server === undefined ? config : { ...config, server };
 }

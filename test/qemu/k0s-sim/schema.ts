@@ -1,4 +1,4 @@
-/** ClusterConfig against its schema, with the leniency of k0s's own decoder where it is lenient. */
+/** Decodes a ClusterConfig against its schema, and is lenient exactly where the k0s decoder is. */
 import document from "./clusterconfig.schema.json";
 
 export interface Schema {
@@ -41,18 +41,21 @@ function resolve(schema: Schema): Schema {
 }
 
 /**
- * Go's decoder: unknown keys fail where it is strict and vanish where it is not; keys match in any case; nothing is
- * converted between types. `null` leaves the default.
+ * Decodes a value as Go's JSON decoder does. Unknown keys are errors in strict structs and dropped elsewhere, keys
+ * match case-insensitively, types are never converted, and `null` keeps the default.
  */
-export function decode(value: unknown, given: Schema, path: string, problems: string[]): unknown {
-  const schema = resolve(given);
+export function decode(value: unknown, schemaOrRef: Schema, path: string, problems: string[]): unknown {
+  const schema = resolve(schemaOrRef);
   if (value === null || value === undefined) return undefined;
   const type = typeOf(value);
-  const wanted = schema.type === undefined ? undefined : [schema.type].flat();
-  if (wanted !== undefined && !wanted.some((each) => each === type || (each === "number" && type === "integer"))) {
+  const expectedTypes = schema.type === undefined ? undefined : [schema.type].flat();
+  if (
+    expectedTypes !== undefined &&
+    !expectedTypes.some((each) => each === type || (each === "number" && type === "integer"))
+  ) {
     const go = type === "integer" ? "number" : type === "boolean" ? "bool" : type;
     problems.push(
-      `json: cannot unmarshal ${go} into Go struct field ${structOf(path)}.${path} of type ${goType(wanted)}`,
+      `json: cannot unmarshal ${go} into Go struct field ${findGoStructName(path)}.${path} of type ${goType(expectedTypes)}`,
     );
     return undefined;
   }
@@ -63,12 +66,12 @@ export function decode(value: unknown, given: Schema, path: string, problems: st
   if (!isRecord(value)) return value;
   const result: Record<string, unknown> = {};
   const names = Object.keys(schema.properties ?? {});
-  // By name, as the JSON made of the YAML has them: only the first problem is told.
+  // Keys are sorted as in the JSON that k0s converts the YAML to, because only the first problem is reported.
   for (const [key, each] of Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) {
     const name =
       names.find((known) => known === key) ?? names.find((known) => known.toLowerCase() === key.toLowerCase());
-    const below = path === "" ? (name ?? key) : `${path}.${name ?? key}`;
-    if (name !== undefined) result[name] = decode(each, schema.properties?.[name] ?? {}, below, problems);
+    const childPath = path === "" ? (name ?? key) : `${path}.${name ?? key}`;
+    if (name !== undefined) result[name] = decode(each, schema.properties?.[name] ?? {}, childPath, problems);
     else if (isRecord(schema.additionalProperties))
       result[key] = decode(each, schema.additionalProperties, path, problems);
     else if (schema.additionalProperties !== false) result[key] = each;
@@ -77,7 +80,10 @@ export function decode(value: unknown, given: Schema, path: string, problems: st
   return result;
 }
 
-/** The Go type that a field is in; what has a decoder of its own counts as part of the whole. */
+/**
+ * Maps a path prefix to the Go struct that error messages name. A struct with its own decoder is reported as part of
+ * its parent.
+ */
 const STRUCTS: readonly (readonly [under: string, name: string])[] = [
   ["spec.extensions.helm.charts.", "Chart"],
   ["spec.extensions.helm.repositories.", "Repository"],
@@ -91,9 +97,10 @@ const STRUCTS: readonly (readonly [under: string, name: string])[] = [
   ["spec.workerProfiles.", "WorkerProfile"],
   ["spec.", "ClusterSpec"],
 ];
-const structOf = (path: string): string => STRUCTS.find(([under]) => path.startsWith(under))?.[1] ?? "config";
+const findGoStructName = (path: string): string => STRUCTS.find(([under]) => path.startsWith(under))?.[1] ?? "config";
 const GO_TYPES: Readonly<Record<string, string>> = { integer: "int", boolean: "bool" };
-const goType = (wanted: readonly string[]): string => wanted.map((each) => GO_TYPES[each] ?? each).join("|");
+const goType = (expectedTypes: readonly string[]): string =>
+  expectedTypes.map((each) => GO_TYPES[each] ?? each).join("|");
 
 function typeOf(value: unknown): string {
   if (Array.isArray(value)) return "array";

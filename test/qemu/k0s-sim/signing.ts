@@ -1,6 +1,7 @@
 /**
- * Certificates for kubelets: a bootstrap token may ask for one, which is signed at once where kube-controller-manager takes
- * a second (RBAC of `system:node-bootstrapper` and of `…:nodeclient`, which k0s binds to `system:bootstrappers`).
+ * Signs kubelet certificates that a bootstrap token requests. The simulator signs immediately, whereas
+ * kube-controller-manager takes a second. k0s allows this by binding `system:node-bootstrapper` and `…:nodeclient` to
+ * `system:bootstrappers`.
  */
 import { bootstrapToken } from "./api-server.ts";
 import { type Pair, signNodeRequest } from "./certificates.ts";
@@ -12,7 +13,10 @@ import type { Answer, Call } from "./tls-server.ts";
 const PATH = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
 const SIGNER = "kubernetes.io/kube-apiserver-client-kubelet";
 
-/** Undefined for any other call, and for another controller that keeps what it has signed. `keep` writes where the leader is. */
+/**
+ * Handles the creation of a certificate signing request, and returns undefined for any other request. `keep` stores the
+ * object on the etcd leader.
+ */
 export async function answerSigning(
   {
     ca,
@@ -31,7 +35,7 @@ export async function answerSigning(
   const name = `${object.metadata.generateName ?? "csr-"}${crypto.randomUUID().slice(0, 5)}`;
   const conditions = [{ type: certificate === undefined ? "Denied" : "Approved", status: "True" }];
   const signed = certificate === undefined ? {} : { certificate: Buffer.from(certificate).toString("base64") };
-  const kept: KubeObject = { ...object, metadata: { name }, status: { conditions, ...signed } };
-  if (findResource(store.resources(), "certificatesigningrequests") !== undefined) await keep(kept);
-  return { status: 201, json: { ...kept, status: {} } };
+  const stored: KubeObject = { ...object, metadata: { name }, status: { conditions, ...signed } };
+  if (findResource(store.resources(), "certificatesigningrequests") !== undefined) await keep(stored);
+  return { status: 201, json: { ...stored, status: {} } };
 }

@@ -1,6 +1,7 @@
 /**
- * A stand-in for k0s in tests: command line, texts, exit codes, files and ports of k0s as documented and read in its
- * source, without Kubernetes behind them. It says so in its version, its help and its log.
+ * The basics of the k0s simulator for tests. It reproduces the command line, messages, exit codes, files and ports of
+ * k0s from its documentation and source, but runs no Kubernetes. Its version, help and log all say that it is not the
+ * real k0s.
  */
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,69 +9,81 @@ import { join } from "node:path";
 export const SIM_VERSION = "v1.36.4+k0s.1-sim";
 export const BANNER = "k0s-sim: a stand-in for k0s in tests, this is not Kubernetes";
 
-/** What k0s prints as `Error: …` before it exits with 1. */
+/** An error that the simulator prints as `Error: …` before it exits with 1, as k0s does. */
 export class SimError extends Error {}
 
-/** A folder that stands for `/`: tests without root install and run below it, and systemd is not called. */
+/**
+ * Returns the directory that replaces `/`, or an empty string. It lets unprivileged tests install and run the
+ * simulator, and disables calls to systemd.
+ */
 export const simRoot = (): string => process.env["K0S_SIM_ROOT"] ?? "";
 
 export const rooted = (path: string): string => (simRoot() === "" ? path : join(simRoot(), path));
 
-/** The program as the unit must start it: the launcher, not the runtime. */
+/** Returns the path that the systemd unit must execute, which is the launcher script and not the Bun runtime. */
 export const programPath = (): string => process.env["K0S_SIM_EXE"] ?? "/usr/bin/k0s";
 
 export type LogLevel = "info" | "warning" | "error" | "fatal";
 
-/** logrus' text format, on stderr: fields by name, quoted only where they need it. */
+/** Logs to stderr in logrus text format, with fields sorted by name and quoted only where needed. */
 export function log(
   level: LogLevel,
   message: string,
   component?: string,
-  more: Readonly<Record<string, string>> = {},
+  extraFields: Readonly<Record<string, string>> = {},
 ): void {
   const time = new Date().toISOString().replace("T", " ").replace(/\..*/, "");
-  const fields = Object.entries({ ...(component === undefined ? {} : { component }), ...more })
+  const fields = Object.entries({ ...(component === undefined ? {} : { component }), ...extraFields })
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => ` ${name}=${/^[\w./@^+-]+$/.test(value) ? value : JSON.stringify(value)}`);
   process.stderr.write(`time="${time}" level=${level} msg=${JSON.stringify(message)}${fields.join("")}\n`);
 }
 
-/** Faults that a test switches on: a file of that name in /etc/k0s/sim-faults; its content is the argument. */
+/**
+ * The faults that a test can turn on by creating a file of that name in /etc/k0s/sim-faults. The file's content is the
+ * fault's argument.
+ */
 export type Fault =
-  /** How many times quicker its waits are (pace.ts). */
+  /** The factor by which the simulator's waits are sped up (sim-clock.ts). */
   | "speed"
-  /** `controller` and `worker` exit 1 a moment after each start. */
+  /** `controller` and `worker` exit with 1 shortly after each start. */
   | "restart-loop"
-  /** The status socket takes the request and never answers. */
+  /** The status socket accepts the request and never responds. */
   | "hang-status"
-  /** Nothing answers until the file is gone: starting for ever. */
+  /** The controller stays in startup and serves nothing until the file is removed. */
   | "never-ready"
-  /** /readyz says 500. */
+  /** /readyz responds with 500. */
   | "not-ready"
   /**
-   * Content: add-ons, by line (helm/faults.ts), whose release fails: not ready in time, or with `unknown-kind` after the name
-   * before helm has made one.
+   * The listed add-ons (one per line, see helm/faults.ts) fail with a readiness timeout. With `unknown-kind` after the
+   * name, they fail before Helm creates a release.
    */
   | "chart-fails"
-  /** Content: add-ons whose release is not begun yet. */
+  /** Helm does not start installing the listed add-ons yet. */
   | "chart-waits"
-  /** Content: add-ons whose release is begun and not ready: an end of k0s, or of power, interrupts it. */
+  /**
+   * The releases of the listed add-ons start but do not become ready, so that stopping k0s or cutting the power
+   * interrupts them.
+   */
   | "chart-hangs"
-  /** Content: add-ons with a volume claim, which no forced upgrade can replace. */
+  /** The listed add-ons have a volume claim, which a forced upgrade cannot replace. */
   | "chart-volume"
   /** Add-ons are applied from the stack directory `helm`, as k0s 1.35 does. */
   | "helm-directory"
-  /** `restore` exits 1 when it has written the datastore and not yet the certificates. */
+  /** `restore` exits with 1 after writing the datastore but before writing the certificates. */
   | "restore-fails"
-  /** `reset` leaves a mount behind and fails, the second run too. */
+  /** `reset` leaves a mount behind and fails, on every run. */
   | "reset-busy"
-  /** A joining controller ends as by a power cut: it has a place in etcd and no data yet. */
+  /** A joining controller exits as if it lost power, after it was added to etcd but before it has data. */
   | "join-cut"
-  /** A controller has the cluster's virtual addresses, which keepalived would give it. */
+  /** The controller listens on the cluster's virtual IPs, as if keepalived had assigned them. */
   | "holds-address"
-  /** Milliseconds that `controller` takes until it answers. */
+  /** The number of milliseconds before `controller` starts responding. */
   | "slow-start"
-  /** Milliseconds that `kubectl` takes, and a word: then only calls with it (`60000 applications.argoproj.io`). */
+  /**
+   * The number of milliseconds that `kubectl` takes. An optional word limits this to calls with that argument (`60000
+   * applications.argoproj.io`).
+   */
   | "slow-kubectl";
 
 export function fault(name: Fault): string | undefined {
@@ -78,7 +91,7 @@ export function fault(name: Fault): string | undefined {
   return existsSync(path) ? readFileSync(path, "utf8").trim() : undefined;
 }
 
-/** For tests that count calls: one line per invocation, kept beside the faults when the folder is there. */
+/** Appends the invocation to calls.log in the faults directory, if that exists, so that tests can count calls. */
 export function recordCall(argv: readonly string[]): void {
   if (existsSync(rooted("/etc/k0s/sim-faults")))
     appendFileSync(rooted("/etc/k0s/sim-faults/calls.log"), `${JSON.stringify(argv)}\n`);

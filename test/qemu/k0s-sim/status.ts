@@ -1,4 +1,4 @@
-/** The status socket: both ends. */
+/** The server and the client of the simulated k0s status socket. */
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { createConnection } from "node:net";
 import { dirname } from "node:path";
@@ -34,7 +34,7 @@ const errnoText: Readonly<Record<string, string>> = {
   EACCES: "permission denied",
 };
 
-/** Throws with Go's text when nothing listens. */
+/** Fetches a resource from the status socket. Throws with Go's error message if nothing is listening. */
 export async function askSocket(path: string, resource: string): Promise<unknown> {
   const socket = rooted(path);
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
@@ -82,8 +82,8 @@ export async function statusCommand(argv: readonly string[]): Promise<string> {
 }
 
 /**
- * `status` may take its time: with workloads k0s waits for the kubelet's kubeconfig. `hasLeader` is the stand-in's own, for
- * its `etcd` commands.
+ * Serves the status socket. `status` can be slow, because k0s with workloads waits for the kubelet's kubeconfig.
+ * `hasLeader` exists only in the simulator, for its `etcd` commands.
  */
 export function serveStatus(
   path: string,

@@ -1,4 +1,4 @@
-/** The objects of the cluster, in SQLite where etcd or kine would keep theirs. */
+/** Stores the cluster's objects in SQLite, at the path where etcd or kine would keep their data. */
 import { Database } from "bun:sqlite";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -9,26 +9,32 @@ export interface Store {
   get(resource: Resource, namespace: string | undefined, name: string): KubeObject | undefined;
   list(resource: Resource, namespace?: string): readonly KubeObject[];
   all(): readonly KubeObject[];
-  /** Creates or replaces; keeps uid and creation time. Throws when the kind is unknown. */
+  /** Creates or replaces an object, keeping its UID and creation time. Throws if the kind is unknown. */
   put(object: KubeObject): KubeObject;
-  /** Finalizers hold it back, marked as being deleted; in the foreground the garbage collector's own does (garbage.ts). */
+  /**
+   * Deletes an object. One with finalizers is only marked as being deleted. Foreground deletion adds the garbage
+   * collector's finalizer (garbage.ts).
+   */
   remove(object: KubeObject, how?: { readonly isForeground?: boolean }): void;
-  /** Grows with each change: who has the higher one is newer. */
+  /** Returns a counter that grows with each change, so the store with the higher revision is newer. */
   revision(): number;
   dump(): readonly KubeObject[];
   load(objects: readonly KubeObject[], revision: number): void;
   close(): void;
 }
 
-/** Below the data folder. */
+/** The path of each datastore, relative to the data directory. */
 export const DATASTORES = { etcd: "etcd/member/snap/db", kine: "db/state.db" } as const;
 
-/** kine does not tidy up when it ends. */
+/** Leaves SQLite's -wal and -shm files behind, as kine does when it exits. */
 export function leaveLog(path: string): void {
-  for (const ending of ["-wal", "-shm"]) writeFileSync(`${path}${ending}`, "");
+  for (const suffix of ["-wal", "-shm"]) writeFileSync(`${path}${suffix}`, "");
 }
 
-/** What the log of another database does to this one. The stand-in leaves a mark, so that it happens every time. */
+/**
+ * Simulates the corruption that another database's WAL file causes. The simulator writes a marker file, so that the
+ * failure is deterministic.
+ */
 export const spoil = (path: string): void => writeFileSync(`${path}.malformed`, "");
 export const isSpoilt = (path: string): boolean => existsSync(`${path}.malformed`);
 
@@ -74,8 +80,8 @@ export function openStore(path: string): Store {
     db.run("DELETE FROM objects WHERE key = ?", [keyOf(resource, object.metadata.namespace, object.metadata.name)]);
     bump();
   };
-  /** A namespace takes what is in it along. */
-  const dropWhole = (resource: Resource, object: KubeObject): void => {
+  /** Deleting a namespace also deletes the objects in it. */
+  const dropWithContents = (resource: Resource, object: KubeObject): void => {
     drop(resource, object);
     if (resource.kind !== "Namespace") return;
     for (const inside of query("WHERE key LIKE ?", `%|${object.metadata.name}|%`)) drop(find(inside), inside);
@@ -91,7 +97,7 @@ export function openStore(path: string): Store {
     put: (object) => {
       const resource = find(object);
       const old = get(resource, object.metadata.namespace, object.metadata.name);
-      // A generation counts what is wanted, not what became of it.
+      // The generation counts changes to the spec, not to the status.
       const generation = old?.metadata.generation ?? 1;
       const isChanged = old !== undefined && !Bun.deepEquals(old["spec"], object["spec"]);
       const metadata = {
@@ -102,12 +108,12 @@ export function openStore(path: string): Store {
         resourceVersion: String(revision() + 1),
         ...(resource.isNamespaced ? { namespace: object.metadata.namespace ?? "default" } : {}),
       };
-      const kept = { ...object, metadata };
-      // The last finalizer of something being deleted is gone.
+      const stored = { ...object, metadata };
+      // An object that is being deleted is removed once its last finalizer is gone.
       if (metadata.deletionTimestamp !== undefined && (metadata.finalizers ?? []).length === 0)
-        dropWhole(resource, kept);
-      else write(resource, kept);
-      return kept;
+        dropWithContents(resource, stored);
+      else write(resource, stored);
+      return stored;
     },
     remove: (object, { isForeground = false } = {}) => {
       const resource = find(object);
@@ -115,7 +121,7 @@ export function openStore(path: string): Store {
       if (old === undefined) return;
       const finalizers = [...(old.metadata.finalizers ?? []), ...(isForeground ? [FOREGROUND] : [])];
       if (finalizers.length === 0) {
-        dropWhole(resource, old);
+        dropWithContents(resource, old);
       } else if (old.metadata.deletionTimestamp === undefined) {
         const deletionTimestamp = new Date().toISOString().replace(/\.\d+/, "");
         const { generation } = old.metadata;
@@ -128,7 +134,7 @@ export function openStore(path: string): Store {
     load: (objects, at) => {
       db.transaction(() => {
         db.run("DELETE FROM objects");
-        // Definitions first: they say what the others are.
+        // CRDs are loaded first, because they define the kinds of other objects.
         const order = (object: KubeObject): number => (object.kind === "CustomResourceDefinition" ? 0 : 1);
         for (const object of objects.toSorted((a, b) => order(a) - order(b))) write(find(object), object);
         db.run("UPDATE revision SET value = ?", [at]);

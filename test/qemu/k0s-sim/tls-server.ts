@@ -1,4 +1,4 @@
-/** A TLS listener that knows the client's certificate. */
+/** An HTTPS server for the simulator that passes the client certificate's subject to its handler. */
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type Certificate, createServer as createTlsServer, type TLSSocket } from "node:tls";
 import type { Pair } from "./certificates.ts";
@@ -10,9 +10,9 @@ export interface Call {
   readonly bearer?: string;
   readonly body: string;
   readonly contentType: string;
-  /** Where it was reached: a machine may have the cluster's address beside its own. */
+  /** The local address that the client connected to. A node can have the virtual IP as well as its own address. */
   readonly localAddress: string;
-  /** Subject of a certificate that our own CA signed. */
+  /** The subject of the client certificate, if the cluster's CA signed it. */
   readonly client?: { readonly commonName: string; readonly organization: string };
 }
 
@@ -26,36 +26,36 @@ export interface TlsListener {
   stop(): void;
 }
 
-async function read(request: IncomingMessage): Promise<string> {
+async function readBody(request: IncomingMessage): Promise<string> {
   const parts: Buffer[] = [];
   for await (const part of request) parts.push(part as Buffer);
   return Buffer.concat(parts).toString();
 }
 
 export async function listenTls(
-  where: { readonly port: number; readonly host?: string; readonly pair: Pair; readonly ca: string },
+  options: { readonly port: number; readonly host?: string; readonly pair: Pair; readonly ca: string },
   handle: (call: Call) => Promise<Answer>,
 ): Promise<TlsListener> {
-  /** With the subject of each client, which is costly to read. */
+  /** Caches each connection's client subject, which is expensive to read. */
   const sockets = new Map<TLSSocket, Certificate | undefined>();
   async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url ?? "/", "https://node");
     const socket = request.socket as TLSSocket;
     const subject = sockets.get(socket);
     const bearer = /^Bearer (.+)$/.exec(request.headers.authorization ?? "")?.[1];
-    const answer = await handle({
+    const reply = await handle({
       method: request.method ?? "GET",
       path: url.pathname,
       query: url.searchParams,
-      body: await read(request),
+      body: await readBody(request),
       contentType: request.headers["content-type"] ?? "",
       localAddress: (socket.localAddress ?? "").replace("::ffff:", ""),
       ...(bearer === undefined ? {} : { bearer }),
       ...(subject === undefined ? {} : { client: { commonName: String(subject.CN), organization: String(subject.O) } }),
     });
-    const isText = answer.text !== undefined;
-    response.writeHead(answer.status, { "content-type": isText ? "text/plain; charset=utf-8" : "application/json" });
-    response.end(answer.text ?? JSON.stringify(answer.json ?? {}));
+    const isText = reply.text !== undefined;
+    response.writeHead(reply.status, { "content-type": isText ? "text/plain; charset=utf-8" : "application/json" });
+    response.end(reply.text ?? JSON.stringify(reply.json ?? {}));
   }
   const http = createHttpServer((request, response) => {
     serve(request, response).catch((error: unknown) => {
@@ -64,9 +64,9 @@ export async function listenTls(
     });
   });
   const tls = createTlsServer(
-    { ...where.pair, ca: where.ca, requestCert: true, rejectUnauthorized: false, minVersion: "TLSv1.2" },
+    { ...options.pair, ca: options.ca, requestCert: true, rejectUnauthorized: false, minVersion: "TLSv1.2" },
     (socket) => {
-      // The chain first: a foreign certificate has a subject too.
+      // The chain must be verified first, because an untrusted certificate has a subject too.
       sockets.set(socket, socket.authorized ? socket.getPeerCertificate().subject : undefined);
       socket.on("close", () => sockets.delete(socket));
       socket.on("error", () => socket.destroy());
@@ -78,7 +78,7 @@ export async function listenTls(
   });
   const { promise, resolve, reject } = Promise.withResolvers<undefined>();
   tls.once("error", reject);
-  tls.listen(where.port, where.host, () => {
+  tls.listen(options.port, options.host, () => {
     resolve(undefined);
   });
   await promise;

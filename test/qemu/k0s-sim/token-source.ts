@@ -1,4 +1,4 @@
-/** Where a join token comes from: the command line, a file or the environment, and only one of them. */
+/** Throws if more than one join token source is given: an argument, a file or the environment. */
 import { existsSync, readFileSync } from "node:fs";
 import type { Parsed } from "./flags.ts";
 import { rooted, SimError } from "./stand-in.ts";
@@ -11,10 +11,10 @@ export function checkTokenSources(parsed: Parsed): void {
     );
 }
 
-/** Only by who has to join: afterwards the file may be gone. */
+/** Reads the join token. Only a node that still has to join may call this, because the file can be gone afterwards. */
 export function readToken(parsed: Parsed): string | undefined {
-  const given = parsed.positional[0] || process.env["K0S_TOKEN"];
-  if (given !== undefined && given !== "") return given;
+  const inlineToken = parsed.positional[0] || process.env["K0S_TOKEN"];
+  if (inlineToken !== undefined && inlineToken !== "") return inlineToken;
   const file = parsed.text("token-file");
   if (file === "") return undefined;
   const text = existsSync(rooted(file)) ? readFileSync(rooted(file), "utf8") : undefined;

@@ -1,4 +1,4 @@
-/** Join tokens: base64 of a gzipped kubeconfig. */
+/** Simulates `k0s token`. A join token is a gzipped kubeconfig in base64. */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { randomBytes } from "node:crypto";
 import { callApi, kubeConfigYaml, parseKubeConfig, type KubeConfig } from "./api-client.ts";
@@ -16,18 +16,18 @@ export function encodeToken(config: KubeConfig): string {
   return gzipSync(kubeConfigYaml(config)).toString("base64");
 }
 
-/** `failing` is what k0s says before the reason: not the same for both roles. */
-export function decodeToken(token: string, failing: string): KubeConfig {
+/** Decodes a join token. `errorPrefix` precedes the reason in errors; k0s uses a different one for each role. */
+export function decodeToken(token: string, errorPrefix: string): KubeConfig {
   const text = token.trim();
-  const wrong = text.search(/[^A-Za-z0-9+/=]/);
-  if (wrong >= 0) throw new SimError(`${failing}: illegal base64 data at input byte ${wrong}`);
+  const invalidIndex = text.search(/[^A-Za-z0-9+/=]/);
+  if (invalidIndex >= 0) throw new SimError(`${errorPrefix}: illegal base64 data at input byte ${invalidIndex}`);
   let unpacked: string;
   try {
     unpacked = gunzipSync(Buffer.from(text, "base64")).toString();
   } catch (error) {
     const { code = "", message = "" } = error as { code?: string; message?: string };
     throw new SimError(
-      `${failing}: ${code === "Z_BUF_ERROR" ? "unexpected EOF" : `gzip: invalid header (${message})`}`,
+      `${errorPrefix}: ${code === "Z_BUF_ERROR" ? "unexpected EOF" : `gzip: invalid header (${message})`}`,
     );
   }
   return parseKubeConfig(unpacked);
@@ -60,7 +60,7 @@ async function create(argv: readonly string[]): Promise<string> {
   const status = (await askSocket("/run/k0s/status.sock", "status")) as Status;
   if (status.SingleNode) throw new SimError("refusing to create token: cannot join into a single node cluster");
   const runtime = readRuntime();
-  // The file as it is on disk now, not what the running process loaded.
+  // k0s reads the file as it is on disk now, not the configuration that the running process loaded.
   const config = await loadConfig({ path: runtime.configPath });
   if (
     role === "controller" &&
@@ -86,7 +86,7 @@ function randomToken(length: number): string {
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
-/** A duration as Go writes it. */
+/** Converts a duration in Go's syntax to milliseconds. */
 export const durationMs = (text: string): number =>
   [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)].reduce(
     (sum, part) => sum + Number(part[1]) * (UNIT_MS[part[2] ?? ""] ?? 0),
@@ -94,7 +94,7 @@ export const durationMs = (text: string): number =>
   );
 
 async function list(argv: readonly string[]): Promise<string> {
-  // Upstream: help says that empty means all, a check before it refuses the empty default.
+  // As upstream, the empty default is refused, although the help says that it means all roles.
   const role = checkRole(parseFlags([{ ...ROLE, fallback: "" }], argv).text("role"));
   const admin = adminConfig(readRuntime().dataDir);
   const reply = await callApi(admin, "GET", pathOf(SECRETS, "kube-system"));
@@ -107,7 +107,7 @@ async function list(argv: readonly string[]): Promise<string> {
   const table = [["ID", "ROLE", "EXPIRES AT"], ...rows];
   const width = (column: number): number => Math.max(...table.map((row) => row[column]?.length ?? 0)) + 3;
   return table
-    .map(([id = "", who = "", expiry = ""]) => `${id.padEnd(width(0))}${who.padEnd(width(1))}${expiry}\n`)
+    .map(([id = "", tokenRole = "", expiry = ""]) => `${id.padEnd(width(0))}${tokenRole.padEnd(width(1))}${expiry}\n`)
     .join("");
 }
 

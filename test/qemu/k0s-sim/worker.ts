@@ -1,4 +1,4 @@
-/** `k0s worker`: runs until it is told to stop. */
+/** Simulates `k0s worker`, which runs until it receives a signal to stop. */
 import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseKubeConfig, type KubeConfig } from "./api-client.ts";
@@ -25,16 +25,16 @@ export async function runWorker(argv: readonly string[]): Promise<void> {
   const workload = await startWorkload({
     dataDir,
     parsed,
-    kubeConfig: workerConfig(parsed, dataDir),
+    kubeConfig: loadKubeletCredentials(parsed, dataDir),
     isController: false,
     isTainted: false,
     hasAgent: true,
     isDualStack: false,
     provider: "kuberouter",
   });
-  const told = untilTold();
-  const isTold = await Promise.race([workload.bootstrapped.then(() => false), told.then(() => true)]);
-  if (isTold) {
+  const stopSignal = untilTold();
+  const isStopped = await Promise.race([workload.bootstrapped.then(() => false), stopSignal.then(() => true)]);
+  if (isStopped) {
     workload.stop();
     dropRuntime();
     throw new SimError("failed to bootstrap kubelet client configuration: context canceled");
@@ -57,15 +57,15 @@ export async function runWorker(argv: readonly string[]): Promise<void> {
       K0sVars: { DataDir: resolve(parsed.text("data-dir")), StatusSocketPath: parsed.text("status-socket") },
     };
   });
-  await told;
+  await stopSignal;
   log("info", "shutting down");
   status.stop();
   workload.stop();
   dropRuntime();
 }
 
-/** The token counts only as long as no kubelet.conf is there; afterwards it may be gone or expired. */
-function workerConfig(parsed: Parsed, dataDir: string): KubeConfig {
+/** The join token is used only until kubelet.conf exists. After that it may be missing or expired. */
+function loadKubeletCredentials(parsed: Parsed, dataDir: string): KubeConfig {
   const kubelet = join(dataDir, "kubelet.conf");
   if (existsSync(kubelet)) return parseKubeConfig(readFileSync(kubelet, "utf8"));
   const token = readToken(parsed);
@@ -73,9 +73,9 @@ function workerConfig(parsed: Parsed, dataDir: string): KubeConfig {
     throw new SimError(
       "normal kubelet kubeconfig does not exist and no join-token given. dunno how to make kubelet auth to api",
     );
-  const failing = "failed to bootstrap kubelet client configuration: failed to get bootstrap kubeconfig";
-  const config = decodeToken(token, `${failing}: failed to decode join token`);
+  const errorPrefix = "failed to bootstrap kubelet client configuration: failed to get bootstrap kubeconfig";
+  const config = decodeToken(token, `${errorPrefix}: failed to decode join token`);
   if (config.user !== "kubelet-bootstrap")
-    throw new SimError(`${failing}: wrong token type ${config.user}, expected type: kubelet-bootstrap`);
+    throw new SimError(`${errorPrefix}: wrong token type ${config.user}, expected type: kubelet-bootstrap`);
   return config;
 }

@@ -1,4 +1,7 @@
-/** What a worker does on a node: registers it, writes the CNI's and the kubelet's files, keeps it Ready. */
+/**
+ * Simulates the kubelet on a node: it registers the Node, writes the CNI's and the kubelet's files, and keeps the Node
+ * Ready.
+ */
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
@@ -16,12 +19,12 @@ import { writeWhole } from "./write-whole.ts";
 
 const NODES: Resource = { group: "", version: "v1", kind: "Node", plural: "nodes", isNamespaced: false };
 const HEARTBEAT_MS = 5000;
-const LOST_MS = 40_000;
+const NODE_GRACE_PERIOD_MS = 40_000;
 
 export interface Workload {
-  /** When it has a certificate of its own. */
+  /** Resolves once the kubelet has its own certificate. */
   readonly bootstrapped: Promise<void>;
-  /** When the kubelet's kubeconfig is there and the node is registered. */
+  /** Resolves once the kubelet's kubeconfig exists and the Node is registered. */
   readonly ready: Promise<void>;
   stop(): void;
 }
@@ -32,15 +35,18 @@ export interface WorkloadOptions {
   readonly kubeConfig: KubeConfig;
   readonly isController: boolean;
   readonly isTainted: boolean;
-  /** Each node needs an address of both families then, and k0s finds none by the node's name. */
+  /** A dual-stack node needs an address of each family, which k0s cannot resolve from the node's name. */
   readonly isDualStack: boolean;
-  /** Controllers reach it through an agent: not where it is a cluster by itself. */
+  /** Whether controllers reach this node through a konnectivity agent. A single-node cluster has none. */
   readonly hasAgent: boolean;
-  /** `custom`: the node is Ready once somebody else put a CNI configuration there. */
+  /** The CNI provider. With `custom`, the Node is Ready only once something else has written a CNI configuration. */
   readonly provider: string;
 }
 
-/** `--node-ip` and `--hostname-override` inside `--kubelet-extra-args`; split on spaces, the last one wins. */
+/**
+ * Returns the value of a flag such as `--node-ip` or `--hostname-override` inside `--kubelet-extra-args`. The text is
+ * split on spaces, and the last occurrence wins.
+ */
 export function kubeletArgument(parsed: Parsed, name: string): string | undefined {
   const words = parsed.text("kubelet-extra-args").split(" ");
   return words.findLast((word) => word.startsWith(`--${name}=`))?.slice(name.length + 3);
@@ -68,7 +74,7 @@ function nodeObject(options: WorkloadOptions, name: string): KubeObject {
 
 function status(options: WorkloadOptions, name: string): unknown {
   const nodeIp = kubeletArgument(options.parsed, "node-ip") ?? firstPublicAddress() ?? "127.0.0.1";
-  const problem = networkProblem(options.provider);
+  const problem = setUpCniFiles(options.provider);
   const now = new Date().toISOString();
   return {
     addresses: [
@@ -105,8 +111,11 @@ function machineId(): string {
   return existsSync(path) ? readFileSync(path, "utf8").trim() : "";
 }
 
-/** The provider's pod writes programs and a configuration on the host: a read-only folder shows here. */
-function networkProblem(provider: string): string | undefined {
+/**
+ * Writes the CNI's binaries and configuration to the host as the provider's pod would, so a read-only directory is
+ * detected. Returns why the network is not ready, if it is not.
+ */
+function setUpCniFiles(provider: string): string | undefined {
   const configuration = rooted("/etc/cni/net.d");
   if (provider === "custom")
     return existsSync(join(configuration)) && [...new Bun.Glob("*.{conf,conflist}").scanSync(configuration)].length > 0
@@ -115,13 +124,13 @@ function networkProblem(provider: string): string | undefined {
   try {
     const programs =
       provider === "calico" ? ["calico", "calico-ipam"] : ["bridge", "host-local", "loopback", "portmap"];
-    for (const [folder, names] of [
+    for (const [directory, names] of [
       [rooted("/opt/cni/bin"), programs],
       [rooted("/usr/libexec/k0s/kubelet-plugins/volume/exec"), ["k0s-sim"]],
     ] as const) {
-      mkdirSync(folder, { recursive: true });
+      mkdirSync(directory, { recursive: true });
       for (const name of names)
-        if (!existsSync(join(folder, name))) writeFileSync(join(folder, name), `# ${BANNER}\n`, { mode: 0o755 });
+        if (!existsSync(join(directory, name))) writeFileSync(join(directory, name), `# ${BANNER}\n`, { mode: 0o755 });
     }
     mkdirSync(configuration, { recursive: true });
     const file = provider === "calico" ? "10-calico.conflist" : "10-kuberouter.conflist";
@@ -144,24 +153,24 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
     );
   const { promise: ready, resolve } = Promise.withResolvers<void>();
   const bootstrapped = Promise.withResolvers<void>();
-  let isWanted = true;
+  let shouldRun = true;
   let agent: ReturnType<typeof startAgent> | undefined;
   async function run(): Promise<void> {
     const kubelet = join(options.dataDir, "kubelet.conf");
     let config = options.kubeConfig;
     let isRegistered = false;
-    while (isWanted) {
+    while (shouldRun) {
       try {
         if (config.token !== undefined) {
-          const own = await bootstrapKubelet(config, name, () => isWanted);
-          if (own === undefined) return;
-          config = own;
+          const credentials = await bootstrapKubelet(config, name, () => shouldRun);
+          if (credentials === undefined) return;
+          config = credentials;
         }
         bootstrapped.resolve();
         if (options.hasAgent)
           agent ??= startAgent(config, { node: name, isController: options.isController, dataDir: options.dataDir });
         if (!existsSync(kubelet)) writeWhole(kubelet, kubeConfigYaml(config, "default-context"), 0o600);
-        // k0s itself runs on and answers while its kubelet does not.
+        // k0s itself keeps running and responding while its kubelet is down.
         if (!canKubeletStart(options.dataDir)) {
           resolve();
           await Bun.sleep(HEARTBEAT_MS);
@@ -171,7 +180,7 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
         // The kubelet of a controller talks to its own API server.
         const route = (options.isController ? undefined : agent?.balanced()) ?? config;
         const reply = await callApi(route, "PATCH", pathOf(NODES, undefined, name), { status: status(options, name) });
-        // As a kubelet, which registers when it starts and never again.
+        // Like the real kubelet, this registers only at startup and does not recreate a deleted Node.
         if (reply.status === 404)
           log("error", `Error getting the current node from lister: node "${name}" not found`, "kubelet");
         else if (reply.status === 200) resolve();
@@ -187,13 +196,13 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
     ready,
     bootstrapped: bootstrapped.promise,
     stop: () => {
-      isWanted = false;
+      shouldRun = false;
       agent?.stop();
     },
   });
 }
 
-/** Labels and taints act only here: an object that exists is left as it is. */
+/** Registers the Node. Labels and taints apply only at creation, so an existing Node is left unchanged. */
 async function register(config: KubeConfig, options: WorkloadOptions, name: string): Promise<boolean> {
   const reply = await callApi(config, "POST", pathOf(NODES, undefined), nodeObject(options, name));
   if (reply.status !== 201 && reply.status !== 409) throw new Error(`node registration: ${reply.status}`);
@@ -202,9 +211,9 @@ async function register(config: KubeConfig, options: WorkloadOptions, name: stri
 }
 
 /**
- * The node controller, which looks whenever what it returns is called: a node whose heartbeat did not change for 40 s is
- * no longer Ready. As in Kubernetes by its own clock: a heartbeat's time is of another machine's, and only compared
- * with the one before.
+ * Returns a function that runs one pass of the node controller: a Node whose heartbeat has not changed for 40 s is no
+ * longer Ready. As in Kubernetes, that time is measured on the local clock. The heartbeat's timestamp comes from
+ * another machine and is only compared with the previous one.
  */
 export function nodeController(store: Store, nowMs: () => number = () => performance.now()): () => void {
   const seen = new Map<string, { readonly heartbeat: string; readonly sinceMs: number }>();
@@ -218,7 +227,7 @@ export function nodeController(store: Store, nowMs: () => number = () => perform
       const heartbeat = String(condition["lastHeartbeatTime"]);
       const known = seen.get(node.metadata.name);
       if (known?.heartbeat !== heartbeat) seen.set(node.metadata.name, { heartbeat, sinceMs: nowMs() });
-      else if (nowMs() - known.sinceMs >= LOST_MS) {
+      else if (nowMs() - known.sinceMs >= NODE_GRACE_PERIOD_MS) {
         const lost = {
           ...condition,
           status: "Unknown",

@@ -1,4 +1,4 @@
-/** A node gains data disks, and keeps what is on those that it has. */
+/** A growth scenario in which a node gains data disks and keeps the data on its existing ones. */
 import { expect } from "bun:test";
 import type { Growth } from "../harness/cut-growth.ts";
 import { cutMoments } from "../harness/cut-moments.ts";
@@ -6,7 +6,7 @@ import { layPod } from "../harness/pings.ts";
 
 const SLOW_MS = 300_000;
 
-/** One for the first boot, one that is added in peace, and one for each cut. */
+/** The disk serials: one for the first boot, one that is added undisturbed, and one for each power loss. */
 export const SERIALS = Array.from({ length: cutMoments().length + 2 }, (_, at) => `data${at}`);
 const upTo = (number: number): readonly string[] => SERIALS.slice(0, number + 2);
 
@@ -16,6 +16,7 @@ api: { enabled: true }
 disks:
 ${names.map((name) => `  - { name: ${name}, device: { serial: ${name} }, mountPoint: /srv/${name} }\n`).join("")}`;
 
+/** The scenario for `runGrowthWithPowerLosses`: each step runs `cctl disk add` for one more disk. */
 export const GROWTH: Growth = {
   name: "disk",
   kind: "disk-add",
@@ -28,13 +29,13 @@ export const GROWTH: Growth = {
     return () => node.operator.must(["disk", "add", "node1", "--file", file, "--yes"], SLOW_MS);
   },
   async expectGained(node, number) {
-    const places = upTo(number).map((name) => `/srv/${name}`);
-    await node.shell.must(`for each in ${places.join(" ")}; do mountpoint $each || exit 1; done`, SLOW_MS);
+    const mountPoints = upTo(number).map((name) => `/srv/${name}`);
+    await node.shell.must(`for each in ${mountPoints.join(" ")}; do mountpoint $each || exit 1; done`, SLOW_MS);
     expect((await node.shell.must("cat /srv/*/precious", SLOW_MS)).split("\n").toSorted()).toEqual(
-      places.slice(0, -1).toSorted(),
+      mountPoints.slice(0, -1).toSorted(),
     );
   },
-  /** Once its first step is written, it goes on by itself. */
+  /** Once its first step is recorded, the operation resumes by itself after a power loss. */
   async judge(_node, _number, { phase, steps, failureReason }) {
     if (steps.length > 0) expect(failureReason).toBeUndefined();
     return phase === "succeeded";

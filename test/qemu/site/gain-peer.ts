@@ -1,17 +1,18 @@
-/** A hub gains peers. */
+/** A growth scenario in which a WireGuard hub gains peers. */
 import type { Growth } from "../harness/cut-growth.ts";
 import { documentWith, expectPeers, HUB, lay, type Peer, peerAt, SLOW_MS } from "./hub.ts";
 
-/** Has been there from the first boot on, and carries the workload. */
-const OLD = peerAt(2);
-const NEW = Array.from({ length: 11 }, (_, at) => peerAt(10 + at));
-const upTo = (number: number): readonly Peer[] => [OLD, ...NEW.slice(0, number + 1)];
+/** This peer exists from the first boot and carries the ping traffic. */
+const FIRST_PEER = peerAt(2);
+const ADDED_PEERS = Array.from({ length: 11 }, (_, at) => peerAt(10 + at));
+const upTo = (number: number): readonly Peer[] => [FIRST_PEER, ...ADDED_PEERS.slice(0, number + 1)];
 
+/** The scenario for `runGrowthWithPowerLosses`: each step applies and confirms one more peer. */
 export const GROWTH: Growth = {
   name: "peer",
   kind: "apply",
-  document: documentWith([OLD]),
-  layWorkload: (node) => node.shell.must(lay("pod", OLD), SLOW_MS).then(() => HUB),
+  document: documentWith([FIRST_PEER]),
+  layWorkload: (node) => node.shell.must(lay("pod", FIRST_PEER), SLOW_MS).then(() => HUB),
   prepare: async (node, number) => async () => {
     const file = node.file("hub.yaml", documentWith(upTo(number)));
     await node.operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", "1h"], SLOW_MS);
@@ -19,8 +20,8 @@ export const GROWTH: Growth = {
   },
   async expectGained(node, number) {
     await expectPeers(node, upTo(number));
-    const calls = `${lay("newest", NEW[number] ?? OLD)}\nip netns exec newest ping -c 1 -w 60 ${HUB}; ip netns delete newest`;
-    await node.shell.must(calls, SLOW_MS);
+    const pingScript = `${lay("newest", ADDED_PEERS[number] ?? FIRST_PEER)}\nip netns exec newest ping -c 1 -w 60 ${HUB}; ip netns delete newest`;
+    await node.shell.must(pingScript, SLOW_MS);
   },
   async judge(node, number, { phase }) {
     const isGained = phase === "succeeded";

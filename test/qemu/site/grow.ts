@@ -1,6 +1,6 @@
 /**
- * A node gains storage in service. What is added stays until a reset, so these cases leave the node with another document
- * than they found: they come last.
+ * Test cases for adding storage in service. Added storage stays until a reset, so these cases change the node's
+ * document permanently and must run last.
  */
 import { expect } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -11,22 +11,24 @@ import { createRaw } from "../harness/disk.ts";
 import type { OneNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
-const LOOK = "lsblk -o +SERIAL; cat /proc/mdstat; journalctl -b -n 60 --no-pager -u corium-apid -u 'srv-*.mount'";
+const DIAGNOSTICS =
+  "lsblk -o +SERIAL; cat /proc/mdstat; journalctl -b -n 60 --no-pager -u corium-apid -u 'srv-*.mount'";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-grow-"));
 process.on("exit", () => rmSync(directory, { recursive: true, force: true }));
-/** Images of their own: they outlast a power cut. */
+/** Creates disks with their own image files, so that they survive a power loss. */
 const disksOf = (serials: readonly string[]) =>
   serials.map((serial) => ({ serial, path: createRaw(join(directory, `${serial}.raw`), 128) }));
 
+/** The extra disks that these cases need on the shared VM. */
 export const MACHINE = { disks: disksOf(["grow-plain", "grow-a", "grow-b"]) };
 
 const run = (node: OneNode, script: string): Promise<string> =>
-  node.shell.must(`(set -e; ${script}) || { ${LOOK}; false; }`, SLOW_MS);
+  node.shell.must(`(set -e; ${script}) || { ${DIAGNOSTICS}; false; }`, SLOW_MS);
 const plainDisk = (name: string) => ({ name, device: { serial: name }, mountPoint: `/srv/${name}` });
 
-/** The path of the node's document with these entries more. */
-async function grown(node: OneNode, entries: Readonly<Record<string, object>>): Promise<string> {
+/** Writes the node's document with these entries added, and returns its path. */
+async function writeExtendedDocument(node: OneNode, entries: Readonly<Record<string, object>>): Promise<string> {
   const document = parse(await run(node, "cat /etc/corium/config.yaml")) as Record<string, readonly object[]>;
   for (const [list, entry] of Object.entries(entries)) document[list] = [...(document[list] ?? []), entry];
   return node.file("grown.yaml", stringify(document));
@@ -37,18 +39,19 @@ const add = (node: OneNode, file: string) =>
 
 async function mustAdd(node: OneNode, file: string): Promise<string> {
   const { exitCode, stdout, stderr } = await add(node, file);
-  expect(exitCode, `${stdout}${stderr}${await run(node, LOOK)}`).toBe(0);
+  expect(exitCode, `${stdout}${stderr}${await run(node, DIAGNOSTICS)}`).toBe(0);
   return stdout;
 }
 
 const expectInSync = async (node: OneNode): Promise<void> =>
   expect(await node.operator.must(["diff", "node1", "--output", "json"], SLOW_MS)).toContain("in-sync");
 
+/** The test cases by name, which site.vm.test.ts runs on its shared node. */
 export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
   async "a data disk and an encrypted mirror are added, and k0s runs on"(node) {
     const k0s = "systemctl show -p MainPID k0scontroller";
     const before = await run(node, k0s);
-    const file = await grown(node, {
+    const file = await writeExtendedDocument(node, {
       disks: plainDisk("grow-plain"),
       raid: { name: "grown", level: 1, devices: [{ serial: "grow-a" }, { serial: "grow-b" }], filesystem: "none" },
       luks: {

@@ -1,14 +1,17 @@
-/** Modules, the kubelet's limits, logs, SSH and the API's reach, with the image's own units and the daemon's sandbox. */
+/**
+ * Test cases for kernel modules, kubelet limits, logs, SSH and API access limits, with the image's real units and the
+ * daemon's sandbox.
+ */
 import { expect } from "bun:test";
 import { parse, stringify } from "yaml";
 import type { OneNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
-const LOOK =
+const DIAGNOSTICS =
   "journalctl -b -n 60 --no-pager -u corium-apid -u corium-ssh -u corium-log-upload -u collector -u 'modprobe@*'";
-/** Nobody has its private half. */
+/** An SSH public key for which no private key exists. */
 export const KEY = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"B".repeat(43)}`;
-/** As QEMU's network has them. */
+/** The addresses of the host and the guest on QEMU's user network. */
 const [OPERATOR, NODE] = ["10.0.2.2", "10.0.2.15"];
 const K0S_ARGUMENTS = "tr '\\0' ' ' </proc/$(systemctl show --value -p MainPID k0scontroller)/cmdline";
 export const SSH_ANSWERS = "timeout 30 bash -c 'head -c 8 </dev/tcp/127.0.0.1/22' | grep SSH-2.0";
@@ -16,27 +19,28 @@ export const SSH_ANSWERS = "timeout 30 bash -c 'head -c 8 </dev/tcp/127.0.0.1/22
 type Blocks = Readonly<Record<string, object>>;
 
 const run = (node: OneNode, script: string): Promise<string> =>
-  node.shell.must(`(${script}) || { ${LOOK}; false; }`, SLOW_MS);
-const soon = (node: OneNode, script: string): Promise<string> =>
+  node.shell.must(`(${script}) || { ${DIAGNOSTICS}; false; }`, SLOW_MS);
+const runUntilSuccess = (node: OneNode, script: string): Promise<string> =>
   run(node, `for try in $(seq 60); do ${script} && exit; sleep 1; done; false`);
 const readDocument = (node: OneNode): Promise<string> => run(node, "cat /etc/corium/config.yaml");
 
-/** `blocks` are merged into those of the document. */
+/** Applies the document, with `blocks` merged into its top-level blocks. */
 async function apply(node: OneNode, text: string, blocks: Blocks, within = "10m"): Promise<void> {
   const document = parse(text) as Record<string, object>;
   for (const [name, block] of Object.entries(blocks)) document[name] = { ...document[name], ...block };
   const file = node.file("host.yaml", stringify(document));
-  const ran = await node.operator.cctl(
+  const result = await node.operator.cctl(
     ["apply", "node1", "--file", file, "--yes", "--confirm-within", within],
     SLOW_MS,
   );
-  expect(ran.exitCode, `${ran.stdout}${ran.stderr}${await run(node, LOOK)}`).toBe(0);
+  expect(result.exitCode, `${result.stdout}${result.stderr}${await run(node, DIAGNOSTICS)}`).toBe(0);
 }
 
 const confirm = (node: OneNode): Promise<string> => node.operator.must(["confirm", "node1"], SLOW_MS);
 
+/** The test cases by name, which site.vm.test.ts runs on its shared node. */
 export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
-  async "a module, kubelet limits, logs, a key and the API's limits come and go"(node) {
+  async "a module, kubelet limits, logs, an SSH key and API limits are added and removed"(node) {
     const before = await readDocument(node);
     const collector = "/usr/lib/systemd/systemd-journal-remote --listen-http=127.0.0.1:19532 --split-mode=none";
     await run(node, `systemd-run -u collector ${collector} --output=/var/tmp/collected.journal`);
@@ -50,7 +54,7 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     await run(node, "test -d /sys/module/dummy");
     expect(await run(node, K0S_ARGUMENTS)).toMatch(/--max-pods=50 .*nodefs\.available<5%,/);
     await run(node, "journalctl -b -u systemd-journald | grep 'max 128'");
-    await soon(node, "journalctl --file /var/tmp/collected.journal -n 1 -q | grep .");
+    await runUntilSuccess(node, "journalctl --file /var/tmp/collected.journal -n 1 -q | grep .");
     await run(node, `${SSH_ANSWERS} && grep '^root:.*/bin/bash$' /etc/passwd`);
     expect(await node.operator.must(["logs", "node1", "--unit", "corium-ssh"], SLOW_MS)).toContain("host key: SHA256:");
 
@@ -61,10 +65,10 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     await run(node, "systemctl stop collector; rm /var/tmp/collected*.journal; modprobe -r dummy");
   },
 
-  async "an api.allowFrom that shuts the operator out can't be confirmed, and is taken back"(node) {
+  async "an api.allowFrom that locks the operator out can't be confirmed, and is rolled back"(node) {
     await apply(node, await readDocument(node), { api: { allowFrom: ["192.0.2.0/24"] } }, "30s");
     const refused = await node.operator.cctl(["confirm", "node1"], SLOW_MS);
-    expect(refused.stderr, await run(node, LOOK)).toContain(`api.allowFrom does not have ${OPERATOR}`);
+    expect(refused.stderr, await run(node, DIAGNOSTICS)).toContain(`api.allowFrom does not have ${OPERATOR}`);
     await node.until("the apply is taken back", async () => {
       const last = (await node.operations()).find(({ kind }) => kind === "apply");
       return last?.phase === "rolled-back";
@@ -72,12 +76,13 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
   },
 };
 
+/** Settings for the first boot's document, and a check that they are in effect, also after a power loss. */
 export const KEPT = {
   yaml: `logs: { maxSize: 192Mi }\naccess: { ssh: ["${KEY}"] }\n`,
   async expectIn(node: OneNode): Promise<void> {
-    await soon(node, SSH_ANSWERS);
+    await runUntilSuccess(node, SSH_ANSWERS);
     await run(node, "journalctl -b -u systemd-journald | grep 'max 192'");
-    // One key in all boots.
+    // The SSH host key must be the same in all boots.
     await run(node, "test $(journalctl -u corium-ssh -o cat | grep '^host key' | sort -u | wc -l) = 1");
   },
 };

@@ -1,4 +1,4 @@
-/** A hub whose peers are network namespaces on its own machine, each with a WireGuard interface of the kernel. */
+/** A WireGuard hub whose peers are network namespaces on the same VM, each with a kernel WireGuard interface. */
 import { expect } from "bun:test";
 import { privateKeyFrom, publicKeyOf } from "../../../wireguard/key.ts";
 import type { OneNode } from "../harness/one-node.ts";
@@ -9,7 +9,7 @@ export const HUB = "10.9.0.1";
 export const newKey = (): string => privateKeyFrom(seededBytes(32));
 const HUB_KEY = newKey();
 
-export const peerAt = (last: number) => ({ key: newKey(), address: `10.9.0.${last}` });
+export const peerAt = (lastOctet: number) => ({ key: newKey(), address: `10.9.0.${lastOctet}` });
 export type Peer = ReturnType<typeof peerAt>;
 
 export const documentWith = (peers: readonly Peer[], hubKey = HUB_KEY): string => `role: single
@@ -23,7 +23,10 @@ wireguard:
     peers:
 ${peers.map(({ key, address }) => `      - { publicKey: "${publicKeyOf(key)}", allowedIPs: [${address}/32] }\n`).join("")}`;
 
-/** An interface keeps its socket in the namespace where it was made, so it finds the hub on the loopback. */
+/**
+ * Returns a script that creates a peer in a network namespace. A WireGuard interface keeps its socket in the namespace
+ * where it was created, so it reaches the hub on loopback.
+ */
 export const lay = (namespace: string, { key, address }: Peer, hubKey = HUB_KEY): string => `set -e
   ip netns add ${namespace}; ip link add ${namespace} type wireguard
   echo ${key} | wg set ${namespace} private-key /dev/stdin \\

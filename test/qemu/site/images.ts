@@ -1,4 +1,7 @@
-/** The programs for storage over the network, and image bundles. The stand-in for k0s imports nothing: the files are looked at. */
+/**
+ * Test cases for the network storage tools and for image bundles. The simulator imports no images, so the cases check
+ * the files.
+ */
 import { expect } from "bun:test";
 import { sampleBundle } from "../../support/fake-images.ts";
 import type { OneNode } from "../harness/one-node.ts";
@@ -16,6 +19,7 @@ async function expectOwnInitiatorName(node: OneNode): Promise<void> {
   );
 }
 
+/** The test cases by name, which site.vm.test.ts runs on its shared node. */
 export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
   async "the programs for storage start, none of them runs or listens, and the initiator name is the node's"(node) {
     await run(node, "iscsiadm --version; mount.nfs -V; multipath -t >/dev/null; modprobe -n -a ceph rbd nbd nfsv4");
@@ -24,18 +28,18 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     await expectOwnInitiatorName(node);
   },
 
-  async "iscsid and multipathd follow their modules, and no disk of the machine is taken"(node) {
+  async "iscsid and multipathd start when their modules load, and claim no local disk"(node) {
     await run(
       node,
       `modprobe -a iscsi_tcp dm_multipath
 for unit in iscsid multipathd; do timeout 150 sh -c "until systemctl -q is-active $unit; do sleep 1; done"; done`,
     );
-    // An empty list is answered with "ok".
+    // multipathd prints "ok" for an empty list.
     expect(await run(node, "multipathd show paths raw format %d"), await run(node, JOURNAL)).toBe("ok");
     await run(node, "systemctl stop iscsid.socket iscsid multipathd.socket multipathd");
   },
 
-  async "a bundle is pushed, fetched by its address for a document, and removed"(node) {
+  async "a bundle is pushed, fetched from a URL in the document, and removed"(node) {
     const before = await run(node, "cat /etc/corium/config.yaml");
     const pushed = sampleBundle("pushed", "x".repeat(5_000_000));
     const served = sampleBundle("served");
@@ -43,7 +47,7 @@ for unit in iscsid multipathd; do timeout 150 sh -c "until systemctl -q is-activ
     await cctl(node, "images", "push", "node1", node.file("pushed.tar", pushed.content));
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(served.content) });
     try {
-      // The machine reaches this host's loopback by the address of its gateway.
+      // The VM reaches the host's loopback at its gateway address.
       await apply(
         `${before}\nimages: [{ name: served, url: "http://10.0.2.2:${server.port}/", sha256: "${served.sha256}" }]`,
       );
@@ -57,5 +61,5 @@ for unit in iscsid multipathd; do timeout 150 sh -c "until systemctl -q is-activ
   },
 };
 
-/** The name needs no field. */
+/** Checks that the iSCSI initiator name persists. It needs no field in the document. */
 export const KEPT = { yaml: "", expectIn: expectOwnInitiatorName };

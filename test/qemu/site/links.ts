@@ -1,6 +1,6 @@
 /**
- * `links`, `dns` and `time` with the kernel's bonds and VLANs. Three more cards share a hub: two are the node's, the third
- * is moved into a network namespace and plays the site.
+ * Test cases for `links`, `dns` and `time` with the kernel's bonds and VLANs. Three extra network interfaces share a
+ * hub: two belong to the node, and the third is moved into a network namespace that acts as the site's network.
  */
 import { expect } from "bun:test";
 import { parse, stringify } from "yaml";
@@ -8,22 +8,23 @@ import { synchronizeClock } from "../harness/inside.ts";
 import type { OneNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
-const CARDS = ["52:54:00:4c:00:01", "52:54:00:4c:00:02", "52:54:00:4c:00:03"] as const;
-const [FIRST, SECOND, FAR] = CARDS;
-/** The card that the test talks through, and what QEMU leases it. */
-const OWN = { match: "52:54:00:12:34:56", addresses: ["10.0.2.15/24"] };
-const LOOK =
+const NIC_MACS = ["52:54:00:4c:00:01", "52:54:00:4c:00:02", "52:54:00:4c:00:03"] as const;
+const [FIRST, SECOND, FAR] = NIC_MACS;
+/** The interface through which the test reaches the API, with the address that QEMU leases to it. */
+const API_LINK = { match: "52:54:00:12:34:56", addresses: ["10.0.2.15/24"] };
+const DIAGNOSTICS =
   "ip -d address; ip route; cat /proc/net/bonding/*; journalctl -b -n 60 --no-pager -u corium-apid -u systemd-networkd";
 
-export const MACHINE = { cards: CARDS };
+/** The extra network interfaces that these cases need on the shared VM. */
+export const MACHINE = { cards: NIC_MACS };
 
 const run = (node: OneNode, script: string): Promise<string> =>
-  node.shell.must(`{ ${script}; } || { ${LOOK}; false; }`, SLOW_MS);
-const soon = (node: OneNode, script: string): Promise<string> =>
+  node.shell.must(`{ ${script}; } || { ${DIAGNOSTICS}; false; }`, SLOW_MS);
+const runUntilSuccess = (node: OneNode, script: string): Promise<string> =>
   run(node, `timeout 90 sh -c 'until ${script}; do sleep 1; done'`);
-const nameOf = (node: OneNode, mac: string): Promise<string> =>
+const findInterfaceName = (node: OneNode, mac: string): Promise<string> =>
   run(node, `ip -o link | grep -E '(ether|permaddr) ${mac}' | cut -d: -f2 | tr -d ' ' | grep -m1 '^e'`);
-const readRunning = async (node: OneNode): Promise<object> =>
+const readRunningDocument = async (node: OneNode): Promise<object> =>
   parse(await run(node, "cat /etc/corium/config.yaml")) as object;
 
 function apply(node: OneNode, document: object, within: string): Promise<string> {
@@ -31,7 +32,7 @@ function apply(node: OneNode, document: object, within: string): Promise<string>
   return node.operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", within], SLOW_MS);
 }
 
-async function applyForGood(node: OneNode, document: object): Promise<void> {
+async function applyAndConfirm(node: OneNode, document: object): Promise<void> {
   await apply(node, document, "1h");
   await node.operator.must(["confirm", "node1"], SLOW_MS);
 }
@@ -41,47 +42,54 @@ const bonded = (mode: string, id: number, addresses: readonly string[]): readonl
   { name: "site", vlan: { link: "bond0", id }, addresses, routes: [{ to: "203.0.113.0/24", via: "198.51.100.1" }] },
 ];
 
+/** The test cases by name, which site.vm.test.ts runs on its shared node. */
 export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
-  "a VLAN on a bond has fixed IPv4 and IPv6, bears a pulled cable, is changed and removed": async (node) => {
-    const running = await readRunning(node);
-    const far = await nameOf(node, FAR);
+  "a VLAN on a bond has static IPv4 and IPv6, survives a link failure, and is changed and removed": async (node) => {
+    const running = await readRunningDocument(node);
+    const far = await findInterfaceName(node, FAR);
     await run(
       node,
       `ip netns add far && ip link set ${far} netns far && ip -n far link set ${far} up &&
       ip -n far link add link ${far} name tagged up type vlan id 7 &&
       ip -n far address add 198.51.100.1/24 dev tagged && ip -n far address add 2001:db8:7::1/64 dev tagged`,
     );
-    await applyForGood(node, {
+    await applyAndConfirm(node, {
       ...running,
       links: bonded("active-backup", 7, ["198.51.100.2/24", "2001:db8:7::2/64"]),
       dns: { servers: ["198.51.100.53"], search: ["site.example.net"] },
       time: { servers: ["198.51.100.123"] },
     });
-    await soon(node, "ping -c1 -W2 198.51.100.1 && ping -c1 -W2 2001:db8:7::1");
+    await runUntilSuccess(node, "ping -c1 -W2 198.51.100.1 && ping -c1 -W2 2001:db8:7::1");
     await run(node, "ip route show 203.0.113.0/24 | grep 'via 198.51.100.1 dev site'");
-    await soon(node, 'grep "^nameserver 198.51.100.53" /run/systemd/resolve/resolv.conf');
-    await soon(node, "timedatectl show-timesync | grep ^SystemNTPServers=198.51.100.123$");
+    await runUntilSuccess(node, 'grep "^nameserver 198.51.100.53" /run/systemd/resolve/resolv.conf');
+    await runUntilSuccess(node, "timedatectl show-timesync | grep ^SystemNTPServers=198.51.100.123$");
 
     const active = await run(node, "cat /sys/class/net/bond0/bonding/active_slave");
-    const pulled = active === (await nameOf(node, FIRST)) ? "card0" : "card1";
+    const pulled = active === (await findInterfaceName(node, FIRST)) ? "card0" : "card1";
     await node.setLink(false, pulled);
-    await soon(node, `! grep -x ${active} /sys/class/net/bond0/bonding/active_slave && ping -c1 -W2 198.51.100.1`);
+    await runUntilSuccess(
+      node,
+      `! grep -x ${active} /sys/class/net/bond0/bonding/active_slave && ping -c1 -W2 198.51.100.1`,
+    );
     await node.setLink(true, pulled);
 
-    await applyForGood(node, { ...running, links: bonded("balance-xor", 8, ["198.51.100.3/24"]) });
-    await soon(node, "[ $(wc -w </sys/class/net/bond0/bonding/slaves) = 2 ]");
+    await applyAndConfirm(node, { ...running, links: bonded("balance-xor", 8, ["198.51.100.3/24"]) });
+    await runUntilSuccess(node, "[ $(wc -w </sys/class/net/bond0/bonding/slaves) = 2 ]");
     await run(node, "grep balance-xor /sys/class/net/bond0/bonding/mode && ip -d link show site | grep ' id 8 '");
-    await soon(node, 'ip -br address show site | grep " 198.51.100.3/24 *$"');
+    await runUntilSuccess(node, 'ip -br address show site | grep " 198.51.100.3/24 *$"');
 
-    await applyForGood(node, running);
+    await applyAndConfirm(node, running);
     await run(node, "! ip link show bond0 && ! ip link show site && ip netns delete far");
-    // timesyncd was started again, and has forgotten what the harness told it.
+    // timesyncd was restarted, which removed the harness's synchronization marker.
     await synchronizeClock(node.shell);
   },
 
-  "a wrong gateway is taken back by itself, and the node's own address is not given up": async (node) => {
-    const running = await readRunning(node);
-    const moved = node.file("moved.yaml", stringify({ ...running, links: [{ ...OWN, addresses: ["10.0.2.16/24"] }] }));
+  "a wrong gateway is rolled back automatically, and changing the node's own address is refused": async (node) => {
+    const running = await readRunningDocument(node);
+    const moved = node.file(
+      "moved.yaml",
+      stringify({ ...running, links: [{ ...API_LINK, addresses: ["10.0.2.16/24"] }] }),
+    );
     const refused = await node.operator.cctl(
       ["apply", "node1", "--file", moved, "--yes", "--confirm-within", "10s"],
       SLOW_MS,
@@ -89,17 +97,18 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     expect(refused.stdout + refused.stderr).toContain("the cluster knows this node by 10.0.2.15");
 
     await run(node, "systemd-run -u routes-seen -p StandardOutput=file:/run/routes-seen ip monitor route");
-    await apply(node, { ...running, links: [{ ...OWN, gateway: "10.0.2.99" }] }, "10s");
-    const over = await node.until("the apply is over", async () => {
+    await apply(node, { ...running, links: [{ ...API_LINK, gateway: "10.0.2.99" }] }, "10s");
+    const finished = await node.until("the apply is over", async () => {
       const last = (await node.operations()).find(({ kind }) => kind === "apply");
       return last?.failureReason !== undefined && last;
     });
-    expect(over).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("not confirmed") });
+    expect(finished).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("not confirmed") });
     await run(node, "systemctl stop routes-seen; grep '^default via 10.0.2.99' /run/routes-seen");
-    await soon(node, 'ip route show default | grep "via 10.0.2.2 " && ! ip route | grep 10.0.2.99');
+    await runUntilSuccess(node, 'ip route show default | grep "via 10.0.2.2 " && ! ip route | grep 10.0.2.99');
   },
 };
 
+/** Settings for the first boot's document, and a check that they are in effect, also after a power loss. */
 export const KEPT = {
   yaml: `links:
   - { match: "${FIRST}" }
@@ -107,7 +116,7 @@ export const KEPT = {
 dns: { search: [kept.example.net] }
 `,
   async expectIn(node: OneNode): Promise<void> {
-    await soon(node, "ip address show kept | grep 192.168.209.2/24");
-    await soon(node, "grep kept.example.net /run/systemd/resolve/resolv.conf");
+    await runUntilSuccess(node, "ip address show kept | grep 192.168.209.2/24");
+    await runUntilSuccess(node, "grep kept.example.net /run/systemd/resolve/resolv.conf");
   },
 };

@@ -1,4 +1,7 @@
-/** `trust`, `proxy` and `registries` on a machine: what systemd gives k0s (the stand-in), and what lies there for containerd. */
+/**
+ * Test cases for `trust`, `proxy` and `registries` on a VM. They check the environment that systemd gives the
+ * simulator, and the files written for containerd.
+ */
 import { expect } from "bun:test";
 import { AUTHORITY } from "../../fuzz/secrets.ts";
 import type { OneNode } from "../harness/one-node.ts";
@@ -9,16 +12,19 @@ const PASSWORD_FILE = "/etc/corium/secrets/outbound-case";
 
 const registries = (login: string): string => `registries: [{ host: registry.invalid, user: me, ${login} }]\n`;
 
-/** Nothing listens there, and nothing is fetched. The address of the tests' own machine is in the node's network. */
-const WAY_OUT = `trust: { certificates: [${JSON.stringify(AUTHORITY)}] }
+/**
+ * No proxy listens at this address, and nothing is fetched through it. The test host's address is inside the node's own
+ * network.
+ */
+const TRUST_AND_PROXY = `trust: { certificates: [${JSON.stringify(AUTHORITY)}] }
 proxy: { https: "http://127.0.0.1:3128", exceptions: [site.invalid], user: me, password: "p@ss $word" }
 `;
 
 const run = (node: OneNode, script: string): Promise<string> => node.shell.must(script, SLOW_MS);
 const journal = (node: OneNode): Promise<string> =>
   run(node, "journalctl -b -n 40 --no-pager -u corium-apid -u k0scontroller");
-const apply = (node: OneNode, text: string, ...more: readonly string[]): Promise<string> =>
-  node.operator.must(["apply", "node1", "--file", node.file("outbound.yaml", text), "--yes", ...more], SLOW_MS);
+const apply = (node: OneNode, text: string, ...flags: readonly string[]): Promise<string> =>
+  node.operator.must(["apply", "node1", "--file", node.file("outbound.yaml", text), "--yes", ...flags], SLOW_MS);
 
 const PID = "systemctl show -p MainPID --value k0scontroller";
 
@@ -28,26 +34,27 @@ async function expectLogin(node: OneNode, password: string): Promise<void> {
   expect(found).toContain(`Basic ${Buffer.from(`me:${password}`).toString("base64")}"`);
 }
 
-async function expectWayOut(node: OneNode): Promise<void> {
+async function expectTrustAndProxy(node: OneNode): Promise<void> {
   const environment = await run(node, `tr '\\0' '\\n' </proc/$(${PID})/environ`);
-  const said = await journal(node);
-  expect(environment, said).toContain("HTTPS_PROXY=http://me:p%40ss%20%24word@127.0.0.1:3128");
-  expect(environment, said).toContain("SSL_CERT_DIR=/etc/ssl/certs:/etc/corium/outbound/trust");
-  // The document's, and behind them the machine's own networks.
-  expect(environment, said).toMatch(/^NO_PROXY=.*10\.244\.0\.0\/16.*site\.invalid,127\.0\.0\.1\/8,/m);
+  const diagnostics = await journal(node);
+  expect(environment, diagnostics).toContain("HTTPS_PROXY=http://me:p%40ss%20%24word@127.0.0.1:3128");
+  expect(environment, diagnostics).toContain("SSL_CERT_DIR=/etc/ssl/certs:/etc/corium/outbound/trust");
+  // NO_PROXY lists the document's exceptions, followed by the machine's own networks.
+  expect(environment, diagnostics).toMatch(/^NO_PROXY=.*10\.244\.0\.0\/16.*site\.invalid,127\.0\.0\.1\/8,/m);
   expect(await run(node, "systemctl show k0scontroller; journalctl -b --no-pager -u k0scontroller")).not.toContain(
     "p%40ss",
   );
 }
 
+/** The test cases by name, which site.vm.test.ts runs on its shared node. */
 export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
   "k0s restarts with proxy and CAs; a registry's password rotates without a restart": async (node) => {
     const running = `${await run(node, "cat /etc/corium/config.yaml")}\n`;
-    const next = running + WAY_OUT + registries(`passwordFrom: { file: ${PASSWORD_FILE} }`);
+    const next = running + TRUST_AND_PROXY + registries(`passwordFrom: { file: ${PASSWORD_FILE} }`);
     const secret = (text: string): string[] => ["--secret", `outbound-case=${node.file("password", text)}`];
     try {
       await apply(node, next, ...secret("first"));
-      await expectWayOut(node);
+      await expectTrustAndProxy(node);
       await expectLogin(node, "first");
       const pid = await run(node, PID);
       await apply(node, next, ...secret("second"));
@@ -60,10 +67,11 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
   },
 };
 
+/** Settings for the first boot's document, and a check that they are in effect, also after a power loss. */
 export const KEPT = {
-  yaml: WAY_OUT + registries("password: kept-over-boots"),
+  yaml: TRUST_AND_PROXY + registries("password: kept-over-boots"),
   async expectIn(node: OneNode): Promise<void> {
-    await expectWayOut(node);
+    await expectTrustAndProxy(node);
     await expectLogin(node, "kept-over-boots");
   },
 };

@@ -1,4 +1,7 @@
-/** The object that each controller makes of its place in etcd when it starts (etcd_member_reconciler.go), and never again. */
+/**
+ * Creates the EtcdMember object that each controller writes once at startup and never updates
+ * (etcd_member_reconciler.go).
+ */
 import { createHash } from "node:crypto";
 import { callApi, type KubeConfig } from "../api-client.ts";
 import type { Cluster } from "./cluster.ts";
@@ -39,10 +42,10 @@ export function announceMember(options: {
     const leader = cluster.leader();
     if (leader === undefined) return;
     if (leader.api === undefined) store.put(object);
-    else if (!(await isTaken({ ...admin, server: leader.api }))) return;
+    else if (!(await putOnLeader({ ...admin, server: leader.api }))) return;
     clearInterval(timer);
   };
-  const isTaken = async (config: KubeConfig): Promise<boolean> =>
+  const putOnLeader = async (config: KubeConfig): Promise<boolean> =>
     (await callApi(config, "PUT", pathOf(MEMBERS, undefined, name), object)).status === 200;
   let announcing: Promise<unknown> | undefined;
   const timer = setInterval(() => {

@@ -1,8 +1,8 @@
 /**
- * etcd's part as far as tests need it: members that see each other on 2380, one leader while a majority is there, the
- * leader's objects copied to the others. Kept simple on purpose: a follower copies the whole store when it changed. A
- * leader that is told to stop waits until a majority has its objects, as etcd's writes do; one that is killed may take
- * the last half second along.
+ * Simulates as much of etcd as tests need: members reach each other on port 2380, one leads while there is a quorum,
+ * and the others replicate its objects. For simplicity, a follower copies the whole store whenever it has changed. A
+ * leader that stops cleanly waits until a majority has its objects, as etcd's writes do. A killed leader can lose the
+ * last half second of writes.
  */
 import { join } from "node:path";
 import { callApi } from "../api-client.ts";
@@ -19,21 +19,24 @@ import { createPromotion } from "./learners.ts";
 import { memberName, peerConfig, peerUrl, readMembers, writeMembers, type Members } from "./members.ts";
 
 export interface Leader {
-  /** Where the leader's API is; undefined: it is this node. */
+  /** The URL of the leader's API, or undefined if this node is the leader. */
   readonly api?: string;
 }
 
 export interface Cluster {
   isLeader(): boolean;
-  /** Undefined without a majority, and for who has no vote: then nothing can be written, and the API is not ready. */
+  /**
+   * Returns the leader. It is undefined without a quorum and on a learner; then nothing can be written and the API is
+   * not ready.
+   */
   leader(): Leader | undefined;
-  /** Whether it was taken out of the cluster while it ran. */
+  /** Returns whether this member was removed from the cluster while running. */
   hasLeft(): boolean;
-  /** Where the API of each other member is that answered last. */
+  /** Returns the API URLs of the other members that responded to the last poll. */
   others(): readonly string[];
-  /** To be called by who leads k0s, again and again: makes full members of those that have begun to join. */
+  /** Promotes learners to voting members. The k0s leader must call this periodically. */
   promote(): void;
-  /** Once nothing writes any more. */
+  /** Stops the member. Call this only after all writers have stopped. */
   stop(): Promise<void>;
 }
 
@@ -45,15 +48,15 @@ interface PeerState {
   readonly api: string;
   readonly members: Members;
 }
-type Answering = PeerState & { readonly url: string };
+type ReachablePeer = PeerState & { readonly url: string };
 
-const LOOK_MS = 500;
-/** For others that are there and don't copy: a unit's stop is not held back for long. */
-const COPIED_WITHIN_MS = 5000;
-/** k0s gives each of its parts so long to become healthy. */
-const HEALTHY_WITHIN_MS = 120_000;
+const POLL_INTERVAL_MS = 500;
+/** Limits the wait for reachable followers that do not replicate, so that stopping the unit is not delayed for long. */
+const REPLICATION_TIMEOUT_MS = 5000;
+/** k0s gives each of its components this long to become healthy. */
+const HEALTH_TIMEOUT_MS = 120_000;
 
-/** One node with its own database: always its own leader. */
+/** Replaces etcd on a node with its own SQLite database, which is always its own leader. */
 export const aloneCluster: Cluster = {
   isLeader: () => true,
   leader: () => ({}),
@@ -72,7 +75,7 @@ export async function startCluster(options: {
   const name = memberName(config);
   const address = textAt(config, "spec", "storage", "etcd", "peerAddress");
   const listed = readMembers(dataDir);
-  // The only member is this one, whatever address a restore has written down for it.
+  // A sole member must be this node, whatever address a restore has recorded for it.
   const ownUrl = (listed.length === 1 ? listed[0]?.url : undefined) ?? peerUrl(address);
   const ca = readPair(join(dataDir, "pki/etcd/ca"));
   if (ca === undefined) throw new Error("pki/etcd/ca is not there");
@@ -84,7 +87,7 @@ export async function startCluster(options: {
   let term = 0;
   let isLeader = false;
   let leader: Leader | undefined;
-  let isWanted = true;
+  let isRunning = true;
   let isRemoved = false;
   let others: readonly string[] = [];
   const promotion = createPromotion(dataDir, ownUrl, pacedClock());
@@ -114,9 +117,12 @@ export async function startCluster(options: {
     return undefined;
   });
 
-  /** What those of the other members say that answer. A slow one is waited for: an emulated machine stands for seconds. */
-  async function ask(members: Members): Promise<readonly Answering[]> {
-    const answers = await Promise.all(
+  /**
+   * Returns the state of each other member that responds. Slow members are waited for, because an emulated VM can stall
+   * for seconds.
+   */
+  async function queryPeers(members: Members): Promise<readonly ReachablePeer[]> {
+    const states = await Promise.all(
       members
         .filter(({ url }) => url !== ownUrl)
         .map(({ url }) =>
@@ -126,57 +132,57 @@ export async function startCluster(options: {
           ),
         ),
     );
-    return answers.filter((answer) => answer !== undefined);
+    return states.filter((peerState) => peerState !== undefined);
   }
 
-  /** Whether more than half of those that have a vote are among them. */
+  /** Returns whether `urls` include more than half of the voting members. */
   const isMajority = (members: Members, urls: readonly string[]): boolean => {
     const voters = members.filter(({ isLearner }) => !isLearner);
     return voters.filter(({ url }) => urls.includes(url)).length * 2 > voters.length;
   };
 
-  /** Until a majority has the objects of this leader, or there is none to give them to. */
-  async function handOver(): Promise<void> {
-    const deadline = performance.now() + COPIED_WITHIN_MS;
+  /** Waits until a majority has this leader's objects, or no other member is reachable. */
+  async function waitForReplication(): Promise<void> {
+    const deadline = performance.now() + REPLICATION_TIMEOUT_MS;
     while (isLeader && performance.now() < deadline) {
       const members = readMembers(dataDir);
-      const alive = await ask(members);
+      const alive = await queryPeers(members);
       const copied = alive.filter((each) => each.revision >= store.revision());
       if (alive.length === 0 || isMajority(members, [ownUrl, ...copied.map(({ url }) => url)])) return;
-      await Bun.sleep(LOOK_MS / 5);
+      await Bun.sleep(POLL_INTERVAL_MS / 5);
     }
   }
 
   function leave(): void {
     log("error", "the member has been permanently removed from the cluster", "etcd");
     isRemoved = true;
-    isWanted = isLeader = false;
+    isRunning = isLeader = false;
     leader = undefined;
   }
 
-  async function follow(claiming: Answering, members: Members): Promise<void> {
-    if (isLeader) log("warning", `stepping down for ${claiming.name}`, "etcd");
+  async function follow(leadingPeer: ReachablePeer, members: Members): Promise<void> {
+    if (isLeader) log("warning", `stepping down for ${leadingPeer.name}`, "etcd");
     isLeader = false;
-    term = claiming.term;
-    const own = claiming.members.find(({ url }) => url === ownUrl);
+    term = leadingPeer.term;
+    const own = leadingPeer.members.find(({ url }) => url === ownUrl);
     if (own === undefined) return leave();
-    if (!Bun.deepEquals(claiming.members, members)) writeMembers(dataDir, claiming.members);
-    if (claiming.revision !== store.revision()) {
-      const dump = await callApi(peerConfig(dataDir, claiming.url), "GET", "/dump");
+    if (!Bun.deepEquals(leadingPeer.members, members)) writeMembers(dataDir, leadingPeer.members);
+    if (leadingPeer.revision !== store.revision()) {
+      const dump = await callApi(peerConfig(dataDir, leadingPeer.url), "GET", "/dump");
       const { objects, revision } = dump.body as {
         readonly objects: readonly KubeObject[];
         readonly revision: number;
       };
       store.load(objects, revision);
     }
-    leader = own.isLearner ? undefined : { api: claiming.api };
+    leader = own.isLearner ? undefined : { api: leadingPeer.api };
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const members = readMembers(dataDir);
     const own = members.find(({ url }) => url === ownUrl);
     if (own === undefined) return leave();
-    const alive = await ask(members);
+    const alive = await queryPeers(members);
     others = alive.map((each) => each.api);
     if (!isMajority(members, [ownUrl, ...alive.map(({ url }) => url)])) {
       if (leader !== undefined) log("error", "etcdserver: no leader", "etcd");
@@ -184,39 +190,39 @@ export async function startCluster(options: {
       leader = undefined;
       return;
     }
-    const claiming = alive
+    const leadingPeer = alive
       .filter((each) => each.isLeader)
       .toSorted((a, b) => b.term - a.term || (a.name < b.name ? -1 : 1))[0];
     if (
-      claiming !== undefined &&
-      (!isLeader || claiming.term > term || (claiming.term === term && claiming.name < name))
+      leadingPeer !== undefined &&
+      (!isLeader || leadingPeer.term > term || (leadingPeer.term === term && leadingPeer.name < name))
     )
-      return await follow(claiming, members);
+      return await follow(leadingPeer, members);
     if (isLeader) return await promotion.name(members, alive);
-    // Nobody leads: who has the newest data does; on a tie the first by name.
+    // There is no leader, so the member with the newest data is elected. Ties go to the first name.
     const voters = alive.filter(({ url }) => members.some((member) => member.url === url && !member.isLearner));
-    const better = voters.some(
+    const hasBetterCandidate = voters.some(
       (each) => each.revision > store.revision() || (each.revision === store.revision() && each.name < name),
     );
-    if (better || own.isLearner) return;
+    if (hasBetterCandidate || own.isLearner) return;
     term = Math.max(term, ...alive.map((each) => each.term)) + 1;
     isLeader = true;
     leader = {};
     log("info", `${name} leads, term ${term}`, "etcd");
   }
 
-  await look();
+  await poll();
   void (async () => {
-    while (isWanted) {
-      await Bun.sleep(LOOK_MS);
-      if (isWanted) await look().catch((error: unknown) => log("warning", String(error), "etcd"));
+    while (isRunning) {
+      await Bun.sleep(POLL_INTERVAL_MS);
+      if (isRunning) await poll().catch((error: unknown) => log("warning", String(error), "etcd"));
     }
   })();
   const nowMs = pacedClock();
   while (leader === undefined) {
-    if (nowMs() > HEALTHY_WITHIN_MS)
+    if (nowMs() > HEALTH_TIMEOUT_MS)
       throw new SimError("failed to start controller node components: Etcd health-check timed out");
-    await Bun.sleep(LOOK_MS / 5);
+    await Bun.sleep(POLL_INTERVAL_MS / 5);
   }
   return {
     isLeader: () => isLeader,
@@ -227,8 +233,8 @@ export async function startCluster(options: {
       if (isLeader) promotion.promote();
     },
     stop: async () => {
-      isWanted = false;
-      await handOver();
+      isRunning = false;
+      await waitForReplication();
       listener?.stop();
     },
   };

@@ -1,4 +1,4 @@
-/** `k0s etcd member-list|leave`; without a majority neither ever returns. */
+/** Simulates `k0s etcd member-list|leave`. Without a quorum, neither command ever returns. */
 import { loadConfig } from "../config.ts";
 import { textAt } from "../config-values.ts";
 import { parseFlags } from "../flags.ts";
@@ -8,11 +8,11 @@ import { rooted, SimError } from "../stand-in.ts";
 import { askSocket } from "../status.ts";
 import { changeMembers, peerUrl, readMembers } from "./members.ts";
 
-/** Between two complaints of the client. */
-const COMPLAINT_MS = 14_000;
+/** The interval between two warnings of the etcd client. */
+const WARNING_INTERVAL_MS = 14_000;
 
-/** What etcd's own client says meanwhile. */
-const complaint = (): string =>
+/** Formats the warning that the etcd client prints while it retries. */
+const formatClientWarning = (): string =>
   `${JSON.stringify({
     level: "warn",
     ts: new Date().toISOString(),
@@ -23,13 +23,13 @@ const complaint = (): string =>
     error: "rpc error: code = Unavailable desc = etcdserver: request timed out",
   })}\n`;
 
-async function untilMajority(): Promise<void> {
+async function waitForQuorum(): Promise<void> {
   await askSocket("/run/k0s/status.sock", "live");
   for (;;) {
     const { hasLeader } = (await askSocket("/run/k0s/status.sock", "k0s-sim/etcd")) as { readonly hasLeader: boolean };
     if (hasLeader) return;
-    await pause(COMPLAINT_MS);
-    process.stderr.write(complaint());
+    await pause(WARNING_INTERVAL_MS);
+    process.stderr.write(formatClientWarning());
   }
 }
 
@@ -46,16 +46,16 @@ export async function etcdCommand(argv: readonly string[]): Promise<string> {
   });
   const runtime = readRuntime();
   const dataDir = rooted(runtime.dataDir);
-  await untilMajority();
+  await waitForQuorum();
   const members = readMembers(dataDir);
   if (verb === "member-list") {
     const byName = members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
     return `${JSON.stringify({ members: Object.fromEntries(byName.map(({ name, url }) => [name, url])) })}\n`;
   }
-  const own = textAt(await loadConfig({ path: runtime.configPath }), "spec", "storage", "etcd", "peerAddress");
-  const url = peerUrl(parsed.text("peer-address") || own);
-  const staying = members.filter((member) => member.url !== url);
-  if (staying.length === members.length) throw new SimError(`peer not found: ${url}`);
-  await changeMembers(dataDir, peerUrl(own), staying);
+  const ownAddress = textAt(await loadConfig({ path: runtime.configPath }), "spec", "storage", "etcd", "peerAddress");
+  const url = peerUrl(parsed.text("peer-address") || ownAddress);
+  const remaining = members.filter((member) => member.url !== url);
+  if (remaining.length === members.length) throw new SimError(`peer not found: ${url}`);
+  await changeMembers(dataDir, peerUrl(ownAddress), remaining);
   return "";
 }

@@ -1,12 +1,14 @@
-/** How somebody who joins becomes a full member: it is added, starts with the data, and some seconds later gets its vote. */
+/**
+ * Simulates etcd learners: a joining member is added, starts with the data, and becomes a voter a few seconds later.
+ */
 import { log } from "../stand-in.ts";
 import { changeMembers, readMembers, type Member, type Members } from "./members.ts";
 
-/** Between its start and its vote. */
-const LEARNING_MS = 5000;
+/** The time from a learner's start until its promotion. */
+const PROMOTION_DELAY_MS = 5000;
 
 export interface Promotion {
-  /** Who answers has a name. */
+  /** Records the names of members that have started responding. */
   name(members: Members, alive: readonly Pick<Member, "name" | "url">[]): Promise<void>;
   promote(): void;
 }
@@ -26,7 +28,7 @@ export function createPromotion(dataDir: string, ownUrl: string, nowMs: () => nu
       const members = readMembers(dataDir);
       const ready = members.find(
         ({ url, name, isLearner }) =>
-          isLearner && name !== "" && nowMs() - (startedMs.get(url) ?? Number.POSITIVE_INFINITY) >= LEARNING_MS,
+          isLearner && name !== "" && nowMs() - (startedMs.get(url) ?? Number.POSITIVE_INFINITY) >= PROMOTION_DELAY_MS,
       );
       if (ready === undefined) return;
       startedMs.delete(ready.url);

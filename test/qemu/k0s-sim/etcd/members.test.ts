@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { changeMembers, peerUrl, readMembers } from "./members.ts";
 
-test("a member that told itself of a leave undid the join that came next", async () => {
+test("does not notify itself of a membership change, which could undo a later join", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "members-"));
   using fetched = spyOn(globalThis, "fetch").mockResolvedValue(new Response("{}"));
   const [own, other] = [peerUrl("127.0.0.1"), peerUrl("127.0.0.2")];

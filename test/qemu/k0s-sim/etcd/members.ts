@@ -1,4 +1,4 @@
-/** Who is in etcd, as each member has it written down. */
+/** The simulated etcd member list, of which each member stores its own copy. */
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
@@ -9,11 +9,11 @@ import { textAt } from "../config-values.ts";
 import { writeWhole } from "../write-whole.ts";
 
 export interface Member {
-  /** Empty until it has started for the first time. */
+  /** The name is empty until the member has started for the first time. */
   readonly name: string;
-  /** `https://ADDRESS:2380`, which tells members apart. */
+  /** The peer URL, `https://ADDRESS:2380`, which identifies the member. */
   readonly url: string;
-  /** New, and without a vote until who leads k0s makes it a full one. */
+  /** A learner is a new member that cannot vote until the k0s leader promotes it. */
   readonly isLearner: boolean;
 }
 export type Members = readonly Member[];
@@ -29,19 +29,19 @@ export function writeMembers(dataDir: string, members: Members): void {
   writeWhole(membersPath(dataDir), `${JSON.stringify(members)}\n`);
 }
 
-/** What etcd says against one more, before anything is changed. */
+/** Returns the error with which etcd would refuse to add this member, or undefined. */
 export function refusedMember(members: Members, url: string): string | undefined {
   if (members.some((member) => member.url === url)) return "etcdserver: Peer URLs already exists";
   return members.some(({ isLearner }) => isLearner) ? "etcdserver: too many learner members in cluster" : undefined;
 }
 
-/** The member's name stays the system's host name unless the configuration gives one. */
+/** Returns the etcd member name from the configuration, or else the hostname. */
 export const memberName = (config: ClusterConfig): string =>
   textAt(config, "spec", "storage", "etcd", "extraArgs", "name") || hostname();
 
 export const peerUrl = (address: string): string => `https://${address.includes(":") ? `[${address}]` : address}:2380`;
 
-/** Speaks to a member with this node's own peer certificate. */
+/** Returns the client configuration for calling another member with this node's peer certificate. */
 export function peerConfig(dataDir: string, url: string): KubeConfig {
   const ca = readPair(join(dataDir, "pki/etcd/ca"));
   const pair = readPair(join(dataDir, "pki/etcd/peer"));
@@ -49,12 +49,13 @@ export function peerConfig(dataDir: string, url: string): KubeConfig {
 }
 
 /**
- * Here and at the others. Best effort: who is away takes it from the leader when it is back. This member is not told: the word
- * would come late, and undo a join that was let in meanwhile.
+ * Stores the member list and sends it to the other members. Delivery is best effort, because an unreachable member
+ * copies the list from the leader when it returns. This member is not notified: the message could arrive late and undo
+ * a join that was accepted meanwhile.
  */
 export async function changeMembers(dataDir: string, ownUrl: string, members: Members): Promise<void> {
   writeMembers(dataDir, members);
-  const tell = ({ url }: Member): Promise<unknown> =>
+  const notify = ({ url }: Member): Promise<unknown> =>
     callApi(peerConfig(dataDir, url), "POST", "/members", members, 1500);
-  await Promise.allSettled(members.filter(({ url }) => url !== ownUrl).map(tell));
+  await Promise.allSettled(members.filter(({ url }) => url !== ownUrl).map(notify));
 }

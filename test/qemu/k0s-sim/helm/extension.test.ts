@@ -1,4 +1,4 @@
-/** Add-ons as a real k0s was seen to treat them, on a clock of the test's own. */
+/** Tests that the simulator handles add-ons as the real k0s was observed to, using a fake clock. */
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,7 @@ import { createExtension, type Extension } from "./extension.ts";
 import { releasesOf } from "./records.ts";
 import { statusOf } from "./release.ts";
 
-let folder: string;
+let directory: string;
 let store: Store;
 let nowMs: number;
 let extension: Extension;
@@ -20,38 +20,38 @@ let stderr: { mockRestore(): void };
 
 beforeEach(() => {
   stderr = spyOn(process.stderr, "write").mockReturnValue(true);
-  folder = mkdtempSync(join(tmpdir(), "helm-"));
-  mkdirSync(join(folder, "etc/k0s/sim-faults"), { recursive: true });
-  process.env["K0S_SIM_ROOT"] = folder;
-  store = openStore(join(folder, "db"));
+  directory = mkdtempSync(join(tmpdir(), "helm-"));
+  mkdirSync(join(directory, "etc/k0s/sim-faults"), { recursive: true });
+  process.env["K0S_SIM_ROOT"] = directory;
+  store = openStore(join(directory, "db"));
   nowMs = 0;
 });
 afterEach(() => {
   stderr.mockRestore();
   delete process.env["K0S_SIM_ROOT"];
   store.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 const setFault = (name: string, content: string): void =>
-  writeFileSync(join(folder, "etc/k0s/sim-faults", name), content);
-const chart = (name: string, more: Partial<Chart> = {}): Chart => ({
+  writeFileSync(join(directory, "etc/k0s/sim-faults", name), content);
+const chart = (name: string, overrides: Partial<Chart> = {}): Chart => ({
   name,
   chartname: `r/${name}`,
   namespace: "apps",
   version: "1.2.3",
-  ...more,
+  ...overrides,
 });
 
-/** k0s with these add-ons in its configuration, as after a start. */
+/** Starts the simulated k0s with these add-ons in its configuration. */
 function start(...charts: readonly Chart[]): void {
   const config = { spec: { extensions: { helm: { charts } } } } as unknown as ClusterConfig;
   const options = { store, leads: () => true, nowMs: () => nowMs };
   extension = createExtension({ ...options, config });
   collect = createCollector({ ...options, isSingle: true });
-  pass(2);
+  advanceSeconds(2);
 }
-function pass(seconds: number): void {
+function advanceSeconds(seconds: number): void {
   for (let tick = 0; tick < seconds * 4; tick += 1) {
     extension.look();
     collect();
@@ -65,44 +65,44 @@ function objectOf(name: string): KubeObject | undefined {
 const status = (name: string) => statusOf(objectOf(name) ?? ({} as KubeObject));
 const revisions = (...names: readonly string[]): readonly unknown[] => names.map((name) => status(name).revision);
 
-describe("a version that reads as a number", () => {
-  test("stops every add-on of the cluster, in silence: only the Chart objects of the others change", () => {
+describe("a version that YAML parses as a number", () => {
+  test("silently blocks every add-on, although the other Chart objects are still updated", () => {
     start(chart("web"), chart("db"));
     expect(revisions("web", "db")).toEqual([1, 1]);
     start(chart("web", { values: "a: 2\n" }), chart("bad", { version: "1.10" }), chart("new"));
-    pass(300);
+    advanceSeconds(300);
     expect([objectOf("bad"), status("new"), revisions("web", "db")]).toEqual([undefined, {}, [1, 1]]);
     expect(objectOf("web")?.["spec"]).toMatchObject({ values: expect.stringContaining("a: 2") });
-    // Corrected: all of it within seconds.
+    // Once the version is corrected, everything is installed within seconds.
     start(chart("web", { values: "a: 2\n" }), chart("bad", { version: '"1.10"' }), chart("new"));
     expect(revisions("web", "bad", "new")).toEqual([2, 1, 1]);
     expect(status("bad").version).toBe("1.10.0");
   });
-  test.each(["1", "1e3", "1_0"])("%p is one too", (version) => {
+  test.each(["1", "1e3", "1_0"])("%p counts as a number", (version) => {
     start(chart("web"), chart("bad", { version }));
     expect(revisions("web")).toEqual([undefined]);
   });
   test.each(["1.10.0", "v1.10", "~1.10", "^1.10", "1.x", "2024-01-01", '">=1.2"', '"*"', "~"])(
-    "%p is none",
+    "%p does not count as a number",
     (version) => {
       start(chart("web"), chart("good", { version }));
       expect(revisions("web", "good")).toEqual([1, 1]);
     },
   );
-  test.each(["123", "on", "1e3"])("a name can be one: %p", (name) => {
+  test.each(["123", "on", "1e3"])("the name %p causes the same failure", (name) => {
     start(chart("web"), chart(name));
     expect(revisions("web")).toEqual([undefined]);
   });
 });
 
-test("a range without inner quotes is no YAML: not even the Chart objects of the others change", () => {
+test("a version range without inner quotes is invalid YAML and blocks all Chart objects", () => {
   start(chart("bad", { version: ">=1.2" }), chart("web"));
-  pass(60);
+  advanceSeconds(60);
   expect(objectOf("web")).toBeUndefined();
 });
 
 describe("an add-on that failed", () => {
-  test("before helm made a release has no revision; corrected it has", () => {
+  test("has no revision if Helm created no release, and gets one once corrected", () => {
     setFault("chart-fails", "web@0.1.0 unknown-kind");
     start(chart("web", { version: "0.1.0" }));
     const { updated, error, ...rest } = status("web");
@@ -115,7 +115,7 @@ describe("an add-on that failed", () => {
     expect(status("web").error).toBeUndefined();
     expect(status("web").updated).not.toBe(updated);
   });
-  test("because it was not ready in time has revision 1 without being released, and 1 again once it is", () => {
+  test("has revision 1 but no release name after a readiness timeout, and revision 1 again once corrected", () => {
     setFault("chart-fails", "web@0.1.0");
     start(chart("web", { version: "0.1.0" }));
     expect(status("web")).toMatchObject({ revision: 1, version: "0.1.0", error: expect.stringContaining("original") });
@@ -123,61 +123,61 @@ describe("an add-on that failed", () => {
     start(chart("web", { version: "0.2.0" }));
     expect(status("web")).toMatchObject({ revision: 1, releaseName: "web", version: "0.2.0" });
   });
-  test("is tried again at once, and then after twice as long each time", () => {
+  test("is retried immediately, and then with exponential backoff", () => {
     setFault("chart-fails", "web");
     start(chart("web"));
     const tries = new Set<string | undefined>();
     for (let second = 0; second < 8; second += 1) {
-      pass(1);
+      advanceSeconds(1);
       tries.add(status("web").updated);
     }
     const { updated } = status("web");
-    pass(2);
+    advanceSeconds(2);
     expect(tries.size).toBeGreaterThan(2);
     expect(status("web").updated).toBe(updated);
   });
-  test("from the start can't be removed, unless its status says which release it is", () => {
+  test("cannot be removed if it was never installed, until its status names the release", () => {
     setFault("chart-fails", "web");
     start(chart("web"));
     setFault("chart-fails", "");
     start();
-    pass(300);
+    advanceSeconds(300);
     expect(objectOf("web")?.metadata.deletionTimestamp).toBeString();
-    // Added anew it is not installed either.
+    // Adding it again does not install it either.
     start(chart("web"));
-    pass(60);
+    advanceSeconds(60);
     expect(status("web").releaseName).toBeUndefined();
     const object = objectOf("web");
     if (object !== undefined) store.put({ ...object, status: { releaseName: "web", namespace: "apps" } });
     start();
-    pass(20);
+    advanceSeconds(20);
     expect(objectOf("web")).toBeUndefined();
   });
 });
 
-test("an add-on that is taken out leaves 15 seconds later, after one false error", () => {
+test("a removed add-on disappears after 15 seconds and one spurious error", () => {
   start(chart("web"));
   start();
-  pass(10);
+  advanceSeconds(10);
   expect(objectOf("web")?.metadata.deletionTimestamp).toBeString();
-  pass(5);
+  advanceSeconds(5);
   expect([objectOf("web"), releasesOf(store, "apps", "web")]).toEqual([undefined, []]);
 });
 
-describe("a start of k0s upgrades", () => {
-  test.each([undefined, "~1.10", "1.10.x", '"1.10"'])("an add-on with the version %p", (version) => {
+describe("each start of k0s", () => {
+  test.each([undefined, "~1.10", "1.10.x", '"1.10"'])("upgrades an add-on with the version %p", (version) => {
     const { version: _exact, ...bare } = chart("web");
-    const one = version === undefined ? bare : { ...bare, version };
+    const addon = version === undefined ? bare : { ...bare, version };
     for (const revision of [1, 2, 3]) {
-      start(one);
+      start(addon);
       expect(revisions("web")).toEqual([revision]);
     }
   });
-  test("none with an exact one", () => {
+  test("leaves an add-on with an exact version alone", () => {
     for (let time = 0; time < 3; time += 1) start(chart("web"));
     expect(revisions("web")).toEqual([1]);
   });
-  test("one whose namespace was changed, which stays where it was", () => {
+  test("upgrades an add-on whose namespace was changed, but does not move it", () => {
     start(chart("web"));
     for (const revision of [2, 3]) {
       start(chart("web", { namespace: "shop" }));
@@ -186,7 +186,7 @@ describe("a start of k0s upgrades", () => {
   });
 });
 
-test("a pinned version that is the one that runs changes the object's generation and nothing of its status", () => {
+test("pinning the running version changes the object's generation but not its status", () => {
   start(chart("web", { version: '">=1.2"' }));
   const before = status("web");
   const generation = objectOf("web")?.metadata.generation ?? 0;
@@ -194,7 +194,7 @@ test("a pinned version that is the one that runs changes the object's generation
   expect([status("web"), objectOf("web")?.metadata.generation]).toEqual([before, generation + 1]);
 });
 
-test("a volume claim makes each forced upgrade fail; without force it goes through", () => {
+test("a volume claim makes forced upgrades fail, but not unforced ones", () => {
   setFault("chart-volume", "web");
   start(chart("web"));
   start(chart("web", { version: "1.2.4" }));
@@ -215,21 +215,21 @@ describe("an upgrade that is interrupted", () => {
   test.each([
     ["by a stop of k0s", true, "pending-rollback"],
     ["by a power cut", false, "pending-upgrade"],
-  ])("%s is in progress for ever, until helm's record is deleted", (_name, isStopped, left) => {
+  ])("%s stays in progress until Helm's release record is deleted", (_name, isStopped, pendingStatus) => {
     hang();
     if (isStopped) expect(extension.interrupt()).toBe(true);
     setFault("chart-hangs", "");
     start(chart("web", { version: "1.2.4" }));
-    pass(600);
-    expect(record()).toBe(left);
+    advanceSeconds(600);
+    expect(record()).toBe(pendingStatus);
     expect(status("web").error).toEndWith("another operation (install/upgrade/rollback) is in progress");
     const secrets = findResource(store.resources(), "secrets");
     for (const secret of secrets === undefined ? [] : store.list(secrets, "apps"))
-      if (secret.metadata.labels?.["status"] === left) store.remove(secret);
-    pass(1000);
+      if (secret.metadata.labels?.["status"] === pendingStatus) store.remove(secret);
+    advanceSeconds(1000);
     expect(status("web")).toMatchObject({ revision: 2, version: "1.2.4" });
   });
-  test("when it is the first install k0s repairs it itself", () => {
+  test("is repaired by k0s if it was the first install", () => {
     setFault("chart-hangs", "web");
     start(chart("web"));
     expect(record()).toBe("pending-install");

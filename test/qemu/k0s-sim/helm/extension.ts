@@ -1,6 +1,7 @@
 /**
- * The part of k0s that looks after add-ons, on the controller that leads. First the Chart objects, as one stack: helm is not
- * started before all of them were accepted once. Then each Chart, when it changed, when k0s starts, and again when it failed.
+ * Simulates the k0s extensions controller, which manages add-ons on the leader. It first applies all Chart objects as
+ * one stack, and starts Helm only after all have been accepted once. It then reconciles each Chart when it changes,
+ * when k0s starts, and after a failure.
  */
 import { releaseDelayMs, STACK_TRIES, stackDelayMs } from "../backoff.ts";
 import { chartsOf, repositoriesOf, type ClusterConfig } from "../config.ts";
@@ -17,22 +18,22 @@ import { createDownloader } from "./repository.ts";
 import { renderChart } from "./template.ts";
 
 const COMPONENT = "extensions_controller";
-/** Between two rounds of tries, and after a text that can't be read. */
-const ROUND_MS = 10_000;
-/** In the first round k0s waits for the kind of Charts at each try. */
-const DEFINITION_MS = 5000;
-/** Until helm finds that what it has deleted is gone. */
+/** The delay between two rounds of attempts, and after a chart that renders as invalid YAML. */
+const RETRY_ROUND_DELAY_MS = 10_000;
+/** In the first round, k0s waits for the Chart CRD on each attempt. */
+const CRD_WAIT_MS = 5000;
+/** The time until Helm notices that the objects it deleted are gone. */
 const UNINSTALL_MS = 15_000;
 const TIMEOUT_MS = 600_000;
 
 export interface Extension {
   look(): void;
-  /** Gives whether an upgrade is cut off, which helm begins to put back. */
+  /** Simulates a shutdown of k0s. Returns whether it interrupted an upgrade, which Helm then starts to roll back. */
   interrupt(): boolean;
 }
 
-/** What is known of one Chart: the generation last looked at, and when to look again. */
-interface Entry {
+/** The reconcile state of one Chart: the last generation seen, and when the next attempt is due. */
+interface ChartProgress {
   generation: number | undefined;
   failures: number;
   dueMs: number | undefined;
@@ -47,9 +48,9 @@ export function createExtension(options: {
 }): Extension {
   const { store, config, leads, nowMs } = options;
   let stack = { isAccepted: false, isFirst: true, tries: 0, dueMs: 0 };
-  /** Once it runs it goes on. */
+  /** Once Helm has started, it keeps running. */
   let isHelmStarted = false;
-  const entries = new Map<string, Entry>();
+  const entries = new Map<string, ChartProgress>();
   const download = createDownloader();
 
   function applyCharts(): void {
@@ -60,19 +61,19 @@ export function createExtension(options: {
       return;
     }
     stack.tries += 1;
-    const isOver = problem.isText || stack.tries === STACK_TRIES;
-    const wait = stackDelayMs(stack.tries) + (stack.isFirst ? DEFINITION_MS : 0);
-    stack.dueMs = nowMs() + (isOver ? ROUND_MS : wait);
-    if (!isOver) return;
+    const isRoundOver = problem.isText || stack.tries === STACK_TRIES;
+    const wait = stackDelayMs(stack.tries) + (stack.isFirst ? CRD_WAIT_MS : 0);
+    stack.dueMs = nowMs() + (isRoundOver ? RETRY_ROUND_DELAY_MS : wait);
+    if (!isRoundOver) return;
     log("error", problem.message, COMPONENT, { error: problem.error });
     stack = { ...stack, isFirst: problem.isText && stack.isFirst, tries: 0 };
   }
 
-  function lookAt(chart: KubeObject): void {
+  function pollChart(chart: KubeObject): void {
     const { name, generation } = chart.metadata;
-    const entry: Entry = entries.get(name) ?? { generation: undefined, failures: 0, dueMs: undefined };
+    const entry: ChartProgress = entries.get(name) ?? { generation: undefined, failures: 0, dueMs: undefined };
     entries.set(name, entry);
-    if (entry.pending !== undefined && !goOn(chart, entry, entry.pending)) return;
+    if (entry.pending !== undefined && !pollPendingRelease(chart, entry, entry.pending)) return;
     if (entry.generation !== generation) entry.dueMs = nowMs();
     entry.generation = generation;
     if (entry.dueMs === undefined || nowMs() < entry.dueMs) return;
@@ -91,8 +92,12 @@ export function createExtension(options: {
     }
   }
 
-  /** Whether helm is through with what it waited for. */
-  function goOn(chart: KubeObject, entry: Entry, pending: NonNullable<Entry["pending"]>): boolean {
+  /** Returns whether Helm has finished waiting for the release, through readiness or timeout. */
+  function pollPendingRelease(
+    chart: KubeObject,
+    entry: ChartProgress,
+    pending: NonNullable<ChartProgress["pending"]>,
+  ): boolean {
     const { release, untilMs } = pending;
     const isReady = wantedOf("chart-hangs", release.name, release.version) === undefined;
     if (!isReady && nowMs() < untilMs) return false;
@@ -113,7 +118,7 @@ export function createExtension(options: {
       const charts = findResource(store.resources(), "charts.helm.k0sproject.io");
       if (!isHelmStarted || charts === undefined) return;
       const found = store.list(charts, "kube-system");
-      for (const chart of found) lookAt(chart);
+      for (const chart of found) pollChart(chart);
       for (const name of entries.keys())
         if (!found.some(({ metadata }) => metadata.name === name)) entries.delete(name);
     },
@@ -130,7 +135,7 @@ export function createExtension(options: {
 interface StackProblem {
   readonly message: string;
   readonly error: string;
-  /** No YAML came of the template: nothing was applied. */
+  /** True if the template rendered invalid YAML, in which case nothing was applied. */
   readonly isText: boolean;
 }
 

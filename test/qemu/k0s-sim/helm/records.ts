@@ -1,4 +1,4 @@
-/** Helm's own records of its releases: one Secret for each revision, in the namespace of the release. */
+/** Simulates Helm's release storage: one Secret per revision, in the release's namespace. */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { at, textAt } from "../config-values.ts";
 import { findResource, type KubeObject } from "../resources.ts";
@@ -16,8 +16,8 @@ export interface Release {
   readonly version: string;
 }
 
-/** The oldest go, as `helm history` shows ten. */
-const KEPT = 10;
+/** Older revisions are deleted, as `helm history` shows only ten. */
+const MAX_HISTORY = 10;
 
 const encode = (release: Release): string => {
   const { name, namespace, revision, status, version } = release;
@@ -38,7 +38,7 @@ function decode(secret: KubeObject): Release {
   };
 }
 
-function secretsOf(store: Store, namespace: string, name: string): readonly KubeObject[] {
+function listReleaseSecrets(store: Store, namespace: string, name: string): readonly KubeObject[] {
   const secrets = findResource(store.resources(), "secrets");
   return secrets === undefined
     ? []
@@ -48,7 +48,7 @@ function secretsOf(store: Store, namespace: string, name: string): readonly Kube
 }
 
 export const releasesOf = (store: Store, namespace: string, name: string): readonly Release[] =>
-  secretsOf(store, namespace, name)
+  listReleaseSecrets(store, namespace, name)
     .map(decode)
     .toSorted((a, b) => b.revision - a.revision);
 
@@ -65,14 +65,14 @@ export function recordRelease(store: Store, release: Release): void {
     },
     data: { release: encode(release) },
   });
-  for (const old of releasesOf(store, namespace, name).slice(KEPT)) forget(store, old);
+  for (const old of releasesOf(store, namespace, name).slice(MAX_HISTORY)) deleteRevision(store, old);
 }
 
-function forget(store: Store, { name, namespace, revision }: Release): void {
-  for (const secret of secretsOf(store, namespace, name))
+function deleteRevision(store: Store, { name, namespace, revision }: Release): void {
+  for (const secret of listReleaseSecrets(store, namespace, name))
     if (secret.metadata.labels?.["version"] === String(revision)) store.remove(secret);
 }
 
 export function forgetReleases(store: Store, namespace: string, name: string): void {
-  for (const secret of secretsOf(store, namespace, name)) store.remove(secret);
+  for (const secret of listReleaseSecrets(store, namespace, name)) store.remove(secret);
 }

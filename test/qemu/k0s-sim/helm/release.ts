@@ -1,4 +1,4 @@
-/** One look of k0s at one Chart object: what it asks of helm, and what it writes into the object's status. */
+/** Reconciles one Chart object as k0s does: it runs the simulated Helm action and writes the object's status. */
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { findResource, type KubeObject } from "../resources.ts";
@@ -36,11 +36,11 @@ interface ChartStatus {
 export type Outcome =
   | { readonly is: "done" }
   | { readonly is: "failed"; readonly error: string }
-  /** Not begun: nothing is recorded. */
+  /** Helm has not started yet, and nothing is recorded. */
   | { readonly is: "waiting" }
-  /** Helm has begun and waits; the release is recorded as pending. */
+  /** Helm has started and is waiting for readiness. The release is recorded as pending. */
   | { readonly is: "pending"; readonly release: Release }
-  /** Uninstalled, which helm finds out too late. */
+  /** The release is uninstalled, but Helm timed out before it noticed. */
   | { readonly is: "uninstalling"; readonly error: string };
 
 const RELEASE_LABEL = "k0s-sim/release";
@@ -56,17 +56,19 @@ const hashOf = (chart: KubeObject): string =>
     .update(releaseNameOf(chart) + (specOf(chart).values ?? ""))
     .digest("hex");
 
-/** As Go prints a time, which no parser of ISO times reads. */
+/** Formats the current time as Go prints it, which ISO 8601 parsers cannot read. */
 const goTime = (): string =>
   `${new Date().toISOString().replace("T", " ").replace("Z", "000000 +0000 UTC")} m=+${(performance.now() / 1000).toFixed(9)}`;
 
-/** `installed` false: helm made a release, which is not the Chart's. */
+/**
+ * Updates the Chart's status. If `isInstalled` is false, Helm created a release but the status does not get its name.
+ */
 function writeStatus(
   store: Store,
   chart: KubeObject,
-  about: { readonly release?: Release; readonly isInstalled?: boolean; readonly error?: string },
+  update: { readonly release?: Release; readonly isInstalled?: boolean; readonly error?: string },
 ): void {
-  const { release, isInstalled = true, error } = about;
+  const { release, isInstalled = true, error } = update;
   const { error: _old, ...before } = statusOf(chart);
   const status: ChartStatus = {
     ...before,
@@ -118,11 +120,11 @@ function installOrUpgrade(store: Store, chart: KubeObject, download: Downloader)
   if (releaseName !== undefined && !needsUpgrade(chart)) return DONE;
   const { chartName, repository } = specOf(chart);
   const name = chartName.split("/").at(-1) ?? "";
-  const got = download({ release: releaseNameOf(chart), url: repository?.url ?? "", chart: name, version });
-  if (got.is === "running") return { is: "waiting" };
-  if (got.is === "failed") {
-    writeStatus(store, chart, { error: got.error });
-    return got;
+  const downloaded = download({ release: releaseNameOf(chart), url: repository?.url ?? "", chart: name, version });
+  if (downloaded.is === "running") return { is: "waiting" };
+  if (downloaded.is === "failed") {
+    writeStatus(store, chart, { error: downloaded.error });
+    return downloaded;
   }
   return releaseName === undefined ? install(store, chart, version) : upgrade(store, chart, version);
 }
@@ -151,15 +153,16 @@ function install(store: Store, chart: KubeObject, version: string): Outcome {
     writeStatus(store, chart, { release: found, error });
     return { is: "failed", error };
   }
-  const failing = failureOf(chart, name, version);
+  const failure = findInjectedFailure(chart, name, version);
   const release: Release = { name, namespace, revision: 1, status: "deployed", version };
-  if (failing?.isMade !== false) makeNamespace(store, namespace);
-  if (failing !== undefined) {
-    const error = `can't reconcile installation for ${JSON.stringify(chart.metadata.name)}: ${failing.error}`;
-    writeStatus(store, chart, { ...(failing.isMade ? { release } : {}), isInstalled: false, error });
+  if (failure?.isMade !== false) makeNamespace(store, namespace);
+  if (failure !== undefined) {
+    const error = `can't reconcile installation for ${JSON.stringify(chart.metadata.name)}: ${failure.error}`;
+    writeStatus(store, chart, { ...(failure.isMade ? { release } : {}), isInstalled: false, error });
     return { is: "failed", error };
   }
-  if (wantedOf("chart-hangs", name, version) !== undefined) return begin(store, release, "pending-install");
+  if (wantedOf("chart-hangs", name, version) !== undefined)
+    return recordPendingRelease(store, release, "pending-install");
   return finish(store, chart, release);
 }
 
@@ -170,7 +173,7 @@ function makeNamespace(store: Store, name: string): void {
 }
 
 function upgrade(store: Store, chart: KubeObject, version: string): Outcome {
-  // Where it was installed: a new namespace in the Chart moves nothing.
+  // The release stays in the namespace where it was installed, even if the Chart's namespace has changed.
   const { releaseName: name = "", namespace = "" } = statusOf(chart);
   const [found] = releasesOf(store, namespace, name);
   const revision = (found?.revision ?? 0) + 1;
@@ -183,31 +186,32 @@ function upgrade(store: Store, chart: KubeObject, version: string): Outcome {
   };
   if (found?.status.startsWith("pending-") === true)
     return fail("another operation (install/upgrade/rollback) is in progress");
-  const failing = failureOf(chart, name, version);
+  const failure = findInjectedFailure(chart, name, version);
   const isImmutable = wantedOf("chart-volume", name, version) !== undefined && specOf(chart).forceUpgrade !== false;
-  if (failing !== undefined || isImmutable) {
-    // The try, and the way back.
+  if (failure !== undefined || isImmutable) {
+    // Records two revisions: the failed attempt and its rollback.
     recordRelease(store, { ...release, status: "failed" });
     recordRelease(store, { ...release, revision: revision + 1, version: found?.version ?? version });
     const claim = `failed to replace object: PersistentVolumeClaim "${name}-data" is invalid: spec: Forbidden: spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims`;
     return fail(
-      failing === undefined
+      failure === undefined
         ? `an error occurred while rolling back the release. original upgrade error: ${claim}`
-        : `release ${name} failed, and has been rolled back due to atomic being set: ${failing.original}`,
+        : `release ${name} failed, and has been rolled back due to atomic being set: ${failure.original}`,
     );
   }
-  if (wantedOf("chart-hangs", name, version) !== undefined) return begin(store, release, "pending-upgrade");
+  if (wantedOf("chart-hangs", name, version) !== undefined)
+    return recordPendingRelease(store, release, "pending-upgrade");
   if (found !== undefined) recordRelease(store, { ...found, status: "superseded" });
   return finish(store, chart, release);
 }
 
-function begin(store: Store, release: Release, status: Release["status"]): Outcome {
+function recordPendingRelease(store: Store, release: Release, status: Release["status"]): Outcome {
   const pending = { ...release, status };
   recordRelease(store, pending);
   return { is: "pending", release: pending };
 }
 
-/** The objects of the release are ready. */
+/** Creates the release's objects and records it as deployed. */
 export function finish(store: Store, chart: KubeObject, release: Release): Outcome {
   const { name, namespace, revision, version } = release;
   const { chartName, values = "" } = specOf(chart);
@@ -235,22 +239,22 @@ function removeObjects(store: Store, namespace: string, name: string): void {
 }
 
 interface Failure {
-  /** In the words that end up in the status of a first install. */
+  /** The message as it appears in the status of a first install. */
   readonly error: string;
   readonly original: string;
-  /** Whether helm got as far as to record a release. */
+  /** Whether Helm got far enough to record a release. */
   readonly isMade: boolean;
 }
 
-function failureOf(chart: KubeObject, name: string, version: string): Failure | undefined {
+function findInjectedFailure(chart: KubeObject, name: string, version: string): Failure | undefined {
   const { chartName } = specOf(chart);
   if (chartName.startsWith("/") && !existsSync(rooted(chartName))) {
     const original = `can't locate chart: path not found: ${chartName}`;
     return { error: notLoaded(name, original), original, isMade: false };
   }
-  const wanted = wantedOf("chart-fails", name, version);
-  if (wanted === undefined) return undefined;
-  if (wanted.how === "unknown-kind") {
+  const injected = wantedOf("chart-fails", name, version);
+  if (injected === undefined) return undefined;
+  if (injected.how === "unknown-kind") {
     const kind = 'no matches for kind "Widget" in version "widgets.example.org/v1"';
     const original = `unable to build kubernetes objects from release manifest: resource mapping not found for name: "${name}" namespace: "" from "": ${kind}\nensure CRDs are installed first`;
     return { error: notLoaded(name, original), original, isMade: false };

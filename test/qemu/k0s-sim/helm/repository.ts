@@ -1,11 +1,11 @@
 /**
- * Downloads from a chart repository that a test serves: the index, then the archive, which is not unpacked. Every other
- * repository is taken to have every chart, and is never contacted. The error texts are the stand-in's own.
+ * Downloads charts from a repository that a test serves: first the index, then the archive, which is not unpacked. Any
+ * other repository is assumed to have every chart and is never contacted. The error messages are the simulator's own.
  */
 import { parse } from "yaml";
 
-/** The loopback, and the host as a guest of QEMU sees it. */
-const OF_A_TEST = /^http:\/\/(?:127\.0\.0\.1|10\.0\.2\.2):\d+(?:\/|$)/;
+/** Matches the URL of a test's server: on loopback, or on the host as a QEMU guest sees it. */
+const TEST_SERVER_URL = /^http:\/\/(?:127\.0\.0\.1|10\.0\.2\.2):\d+(?:\/|$)/;
 const TIMEOUT_MS = 60_000;
 
 export type Download = { readonly is: "running" | "done" } | { readonly is: "failed"; readonly error: string };
@@ -17,8 +17,11 @@ export interface WantedChart {
   readonly version: string;
 }
 
-/** Polled: the first call begins a download, a later one gets its result, and the one after that begins anew. */
-export type Downloader = (wanted: WantedChart) => Download;
+/**
+ * A function to poll: the first call starts a download, a later call returns its result, and the next call starts it
+ * again.
+ */
+export type Downloader = (request: WantedChart) => Download;
 
 interface Index {
   readonly entries?: Readonly<
@@ -42,20 +45,20 @@ async function download({ url, chart, version }: WantedChart): Promise<void> {
 
 export function createDownloader(): Downloader {
   const downloads = new Map<string, Download>();
-  return (wanted) => {
-    if (!OF_A_TEST.test(wanted.url)) return { is: "done" };
-    const key = JSON.stringify(wanted);
+  return (request) => {
+    if (!TEST_SERVER_URL.test(request.url)) return { is: "done" };
+    const key = JSON.stringify(request);
     const known = downloads.get(key);
     if (known !== undefined) {
       if (known.is !== "running") downloads.delete(key);
       return known;
     }
     downloads.set(key, { is: "running" });
-    download(wanted).then(
+    download(request).then(
       () => downloads.set(key, { is: "done" }),
       (thrown: unknown) => {
         const why = thrown instanceof Error ? thrown.message : String(thrown);
-        const error = `k0s-sim: no chart ${wanted.chart} ${wanted.version} from ${wanted.url}: ${why}`;
+        const error = `k0s-sim: no chart ${request.chart} ${request.version} from ${request.url}: ${why}`;
         downloads.set(key, { is: "failed", error });
       },
     );

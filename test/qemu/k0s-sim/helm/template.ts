@@ -1,6 +1,6 @@
 /**
- * The Chart object of an add-on, made as k0s makes it: its fields are written into a text without quotes, which is read as
- * YAML 1.1 again. What was text in k0s.yaml may come out as a number, a boolean or nothing at all.
+ * Renders an add-on's Chart object as k0s does: the fields are inserted unquoted into a template, which is then parsed
+ * as YAML 1.1. A string in k0s.yaml can therefore become a number, a boolean or null.
  */
 import { parseDocument, type Tags } from "yaml";
 import type { Chart, Repository } from "../config.ts";
@@ -17,9 +17,9 @@ const line = (name: string, value: string | boolean | undefined): string =>
 function repositoryText(repository: Repository | undefined): string {
   if (repository === undefined) return "";
   const { url, username, password, caFile, certFile, keyfile, insecure } = repository;
-  const more = line("username", username) + line("password", password);
+  const credentials = line("username", username) + line("password", password);
   const files = line("caFile", caFile) + line("certFile", certFile) + line("keyFile", keyfile);
-  return `  repository:\n${line("url", url)}${more}${files}${line("insecure", insecure)}`;
+  return `  repository:\n${line("url", url)}${credentials}${files}${line("insecure", insecure)}`;
 }
 
 function chartText(chart: Chart, repository: Repository | undefined): string {
@@ -45,12 +45,12 @@ ${values}
 ${force}${repositoryText(repository)}`;
 }
 
-/** Dates stay text there, as they are in the Go library. */
+/** Keeps dates as strings, as the Go YAML library does. */
 const customTags = (tags: Tags): Tags =>
   tags.filter((tag) => typeof tag === "string" || tag.tag !== "tag:yaml.org,2002:timestamp");
 
-/** In the words of the Go library where they are known. */
-function problemIn(text: string, at: number, message: string): string {
+/** Formats a YAML error with the Go library's message where it is known. */
+function formatYamlError(text: string, at: number, message: string): string {
   const row = text.slice(0, at).split("\n").length;
   const value = (text.split("\n")[row - 1] ?? "").replace(/^[^:]*: */, "");
   if (/^[>|]/.test(value)) return `line ${row}: did not find expected comment or line break`;
@@ -63,7 +63,7 @@ export function renderChart(chart: Chart, repository?: Repository): Rendered {
   const document = parseDocument(text, { version: "1.1", customTags });
   const error = document.errors[0];
   if (error !== undefined) {
-    const problem = problemIn(text, error.pos[0], error.message);
+    const problem = formatYamlError(text, error.pos[0], error.message);
     return { isRead: false, problem: `error converting YAML to JSON: yaml: ${problem}` };
   }
   return { isRead: true, object: document.toJS() as KubeObject };

@@ -1,10 +1,10 @@
-/** Which version of a chart a repository gives for what is written: an exact one is taken to be there. */
+/** Resolves a chart version constraint as a repository would. An exact version is assumed to exist. */
 
 const EXACT = /^v?\d+\.\d+\.\d+(?:[-+][\w.+-]+)?$/;
 
-/** What is installed for anything else never equals what was written. */
-export function publishedVersion(written: string): string {
-  if (EXACT.test(written)) return written;
-  const [major = "1", minor = "0", patch = "0"] = written.match(/\d+/g) ?? [];
+/** Returns the version to install. For anything but an exact version, the result never equals the constraint. */
+export function publishedVersion(constraint: string): string {
+  if (EXACT.test(constraint)) return constraint;
+  const [major = "1", minor = "0", patch = "0"] = constraint.match(/\d+/g) ?? [];
   return `${major}.${minor}.${patch}`;
 }

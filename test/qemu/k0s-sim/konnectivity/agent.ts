@@ -1,4 +1,4 @@
-/** The agent on a node: it keeps a way back open to each controller that it reaches. */
+/** Simulates the konnectivity agent on a node, which keeps a tunnel open to each controller that it can reach. */
 import { callApi, type KubeConfig } from "../api-client.ts";
 import { listAt, textAt } from "../config-values.ts";
 import { pause } from "../pace.ts";
@@ -6,7 +6,7 @@ import { log } from "../stand-in.ts";
 import { type Balancer, startBalancer } from "./balancer.ts";
 import { AGENT, BALANCER_HOST } from "./settings.ts";
 
-const EACH_MS = 10_000;
+const DIAL_INTERVAL_MS = 10_000;
 
 async function get(config: KubeConfig, path: string): Promise<unknown> {
   const { status, body } = await callApi(config, "GET", path);
@@ -14,8 +14,8 @@ async function get(config: KubeConfig, path: string): Promise<unknown> {
   return body;
 }
 
-/** Addresses of controllers, with the port that each has for agents. */
-async function targets(config: KubeConfig, hasBalancer: boolean): Promise<readonly string[]> {
+/** Returns the controllers' addresses, each with its agent port. */
+async function listServerAddresses(config: KubeConfig, hasBalancer: boolean): Promise<readonly string[]> {
   const daemon = await get(config, `/apis/apps/v1/namespaces/kube-system/daemonsets/${AGENT}`);
   const [container] = listAt(daemon, "spec", "template", "spec", "containers");
   const flag = (name: string): string =>
@@ -30,33 +30,35 @@ async function targets(config: KubeConfig, hasBalancer: boolean): Promise<readon
   return listAt(members, "items").map((member) => `${textAt(member, "status", "peerAddress")}:8132`);
 }
 
-/** `isController`: its own configuration is the cluster's, once it has been written there. */
+/**
+ * Starts the agent. On a controller it first waits for that controller's configuration to be written to the cluster.
+ */
 export function startAgent(
   config: KubeConfig,
   { node, isController, dataDir }: { readonly node: string; readonly dataDir: string; readonly isController: boolean },
 ): { readonly stop: () => void; readonly balanced: () => KubeConfig | undefined } {
   let balancer: Balancer | undefined;
-  let isWanted = true;
+  let shouldRun = true;
   void (async () => {
     let hasBalancer: boolean | undefined;
-    if (isController) await pause(EACH_MS / 2);
-    while (isWanted) {
+    if (isController) await pause(DIAL_INTERVAL_MS / 2);
+    while (shouldRun) {
       try {
         hasBalancer ??= (balancer = await startBalancer(config, dataDir)) !== undefined;
         const dial = (address: string): Promise<unknown> =>
           callApi({ ...config, server: `https://${address}` }, "POST", "/agent", { node }, 3000);
-        await Promise.allSettled((await targets(config, hasBalancer)).map(dial));
-        await pause(EACH_MS);
+        await Promise.allSettled((await listServerAddresses(config, hasBalancer)).map(dial));
+        await pause(DIAL_INTERVAL_MS);
       } catch (error) {
         log("warning", String(error), "konnectivity-agent");
-        await pause(EACH_MS / 5);
+        await pause(DIAL_INTERVAL_MS / 5);
       }
     }
   })();
   return {
     balanced: () => balancer?.config,
     stop: () => {
-      isWanted = false;
+      shouldRun = false;
       balancer?.stop();
     },
   };

@@ -1,4 +1,4 @@
-/** Calls that an API server can only answer with an agent at its side: of pods themselves, and what a webhook has to allow. */
+/** Handles the API requests that need a konnectivity agent: pod logs and exec, and writes that a webhook must admit. */
 import { at, listAt, textAt } from "../config-values.ts";
 import { findResource, type KubeObject } from "../resources.ts";
 import { BANNER } from "../stand-in.ts";
@@ -13,22 +13,22 @@ const failed = (reason: string, message: string, code = 500): Answer => ({
   json: { kind: "Status", apiVersion: "v1", status: "Failure", reason, message, code },
 });
 
-function kubeletOf(store: Store, pod: KubeObject): string {
+function findKubeletAddress(store: Store, pod: KubeObject): string {
   const nodes = findResource(store.resources(), "nodes");
   const node = nodes === undefined ? undefined : store.get(nodes, undefined, textAt(pod, "spec", "nodeName"));
   return textAt(listAt(node, "status", "addresses")[0], "address") || textAt(pod, "spec", "nodeName");
 }
 
-/** Undefined for any other call. */
+/** Handles a request for a pod's logs or exec. Returns undefined for any other request. */
 export function answerPod(store: Store, call: Call, hasAgent: boolean): Answer | undefined {
-  const [, namespace = "", name = "", what] = POD.exec(call.path) ?? [];
-  if (what === undefined) return undefined;
+  const [, namespace = "", name = "", subresource] = POD.exec(call.path) ?? [];
+  if (subresource === undefined) return undefined;
   const pods = findResource(store.resources(), "pods");
   const pod = pods === undefined ? undefined : store.get(pods, namespace, name);
   if (pod === undefined) return failed("NotFound", `pods "${name}" not found`, 404);
   const container = textAt(listAt(pod, "spec", "containers")[0], "name");
-  const kubelet = `https://${kubeletOf(store, pod)}:10250`;
-  if (what === "log")
+  const kubelet = `https://${findKubeletAddress(store, pod)}:10250`;
+  if (subresource === "log")
     return hasAgent
       ? { status: 200, text: `${name}: ${BANNER}\n` }
       : failed("", `Get "${kubelet}/containerLogs/${namespace}/${name}/${container}": No agent available`);
@@ -41,7 +41,7 @@ export function answerPod(store: Store, call: Call, hasAgent: boolean): Answer |
       );
 }
 
-/** What a webhook that can't be asked refuses; one that is asked allows everything. */
+/** Returns an error response if a matching webhook cannot be reached. A reachable webhook admits everything. */
 export function refusedByWebhook(store: Store, call: Call, hasAgent: boolean): Answer | undefined {
   if (hasAgent || call.method === "GET") return undefined;
   const [, group = "", plural = ""] =
@@ -50,13 +50,13 @@ export function refusedByWebhook(store: Store, call: Call, hasAgent: boolean): A
     const resource = findResource(store.resources(), kind);
     for (const configuration of resource === undefined ? [] : store.list(resource))
       for (const webhook of listAt(configuration, "webhooks")) {
-        const isAsked = listAt(webhook, "rules").some(
+        const matchesRule = listAt(webhook, "rules").some(
           (rule) =>
             listAt(rule, "apiGroups").some((each) => each === "*" || each === group) &&
             listAt(rule, "resources").some((each) => each === "*" || each === plural),
         );
         const service = at(webhook, "clientConfig", "service");
-        if (!isAsked || service === undefined || textAt(webhook, "failurePolicy") === "Ignore") continue;
+        if (!matchesRule || service === undefined || textAt(webhook, "failurePolicy") === "Ignore") continue;
         const url = `https://${textAt(service, "name")}.${textAt(service, "namespace")}.svc:443${textAt(service, "path")}?timeout=10s`;
         return failed(
           "InternalError",

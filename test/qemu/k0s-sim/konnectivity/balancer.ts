@@ -1,6 +1,7 @@
 /**
- * The node-local load balancer. k0s reads the controllers' addresses from the cluster's endpoint only when it starts. After that
- * it learns new ones only through the balancer itself, which is therefore stranded when all that it knows are gone.
+ * Simulates the node-local load balancer. k0s reads the controllers' addresses from the cluster endpoint only at
+ * startup. After that it learns new ones only through the balancer itself, which is therefore stranded once all the
+ * controllers it knows are gone.
  */
 import { mkdirSync, rmSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -53,7 +54,10 @@ async function forward(client: Socket, targets: readonly string[]): Promise<void
   client.pipe(upstream).pipe(client);
 }
 
-/** Returns undefined where the cluster has no balancers. Its port is a free one, because several nodes may share a host. */
+/**
+ * Starts the balancer, or returns undefined if the cluster has none enabled. It listens on a free port because several
+ * nodes may share a host.
+ */
 export async function startBalancer(direct: KubeConfig, dataDir: string): Promise<Balancer | undefined> {
   const file = rooted(KUBECONFIG);
   rmSync(file, { force: true });
@@ -67,8 +71,8 @@ export async function startBalancer(direct: KubeConfig, dataDir: string): Promis
     writeWhole(join(dataDir, "worker-profile.yaml"), stringify({ data, name: "default" }), 0o644);
   };
   adopt(first);
-  const own = new URL(direct.server).host;
-  const server = createServer((client) => void forward(client, targets.length > 0 ? targets : [own]));
+  const directAddress = new URL(direct.server).host;
+  const server = createServer((client) => void forward(client, targets.length > 0 ? targets : [directAddress]));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const config = { ...direct, server: `https://127.0.0.1:${(server.address() as AddressInfo).port}` };
   mkdirSync(dirname(file), { recursive: true });

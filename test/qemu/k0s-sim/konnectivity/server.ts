@@ -1,19 +1,25 @@
-/** A controller's end of the way back to the nodes: only with an agent there it reaches a kubelet or a webhook. */
+/**
+ * Simulates the konnectivity server. A controller can reach kubelets and webhooks only while an agent is connected to
+ * it.
+ */
 import { listAt, numberAt, textAt } from "../config-values.ts";
 import type { ClusterConfig } from "../config.ts";
 import type { Pki } from "../pki.ts";
 import { fault, log, simRoot } from "../stand-in.ts";
 import { listenTls, type TlsListener } from "../tls-server.ts";
 
-/** An agent is gone when it was not heard of for so long. Not paced: a busy host keeps a process waiting for seconds. */
-const LOST_MS = 25_000;
+/**
+ * An agent counts as gone after this long without contact. The `speed` fault does not shorten it, because a busy host
+ * can stall a process for seconds.
+ */
+const AGENT_TIMEOUT_MS = 25_000;
 
 export interface Tunnel {
   hasAgent(): boolean;
   stop(): void;
 }
 
-/** A node of its own has no need of it. */
+/** Replaces the tunnel on a node that reaches its kubelet directly. */
 export const directTunnel: Tunnel = { hasAgent: () => true, stop: () => undefined };
 
 export const sharedAddresses = (config: ClusterConfig): readonly string[] =>
@@ -21,21 +27,24 @@ export const sharedAddresses = (config: ClusterConfig): readonly string[] =>
     .flatMap((instance) => listAt(instance, "virtualIPs"))
     .map((address) => String(address).split("/")[0] ?? "");
 
-/** What to listen on: all, and in tests beside other controllers the own address and those that the fault gives it. */
+/**
+ * Returns the addresses to listen on; `undefined` means all. If `isBound`, as when controllers share a host, they are
+ * the node's own address plus any virtual IPs from the `holds-address` fault.
+ */
 export function addressesOf(config: ClusterConfig, isBound: boolean): readonly (string | undefined)[] {
   const held = fault("holds-address") === undefined ? [] : sharedAddresses(config);
   return isBound ? [textAt(config, "spec", "api", "address"), ...held] : [undefined];
 }
 
 export async function startTunnel(config: ClusterConfig, pki: Pki): Promise<Tunnel> {
-  let heardMs = Number.NEGATIVE_INFINITY;
+  let lastContactMs = Number.NEGATIVE_INFINITY;
   const port = numberAt(config, 8132, "spec", "konnectivity", "agentPort");
   const listeners: TlsListener[] = [];
   for (const host of addressesOf(config, simRoot() !== "")) {
-    const where = { port, pair: pki.server, ca: pki.ca.cert, ...(host === undefined ? {} : { host }) };
-    const listener = await listenTls(where, (call) => {
+    const listenOptions = { port, pair: pki.server, ca: pki.ca.cert, ...(host === undefined ? {} : { host }) };
+    const listener = await listenTls(listenOptions, (call) => {
       if (call.client === undefined) return Promise.resolve({ status: 401 });
-      heardMs = performance.now();
+      lastContactMs = performance.now();
       return Promise.resolve({ status: 200, json: {} });
     }).catch((error: unknown) => {
       log("error", `agents can't reach this controller: ${String(error)}`, "konnectivity-server");
@@ -44,7 +53,7 @@ export async function startTunnel(config: ClusterConfig, pki: Pki): Promise<Tunn
     if (listener !== undefined) listeners.push(listener);
   }
   return {
-    hasAgent: () => performance.now() - heardMs < LOST_MS,
+    hasAgent: () => performance.now() - lastContactMs < AGENT_TIMEOUT_MS,
     stop: () => {
       for (const listener of listeners) listener.stop();
     },

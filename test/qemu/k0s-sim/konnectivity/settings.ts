@@ -1,6 +1,6 @@
 /**
- * What the leader's configuration makes of the way back to the nodes: where the agents dial, and whether each node has a load
- * balancer in front of all controllers. Both are objects of the cluster, as k0s keeps them.
+ * Publishes the konnectivity settings from the leader's configuration: the address that agents dial, and whether each
+ * node runs a load balancer for the controllers. As in k0s, both are stored as cluster objects.
  */
 import { at, numberAt, textAt, hostIn } from "../config-values.ts";
 import type { ClusterConfig } from "../config.ts";
@@ -10,13 +10,19 @@ import type { Store } from "../store.ts";
 
 const NAMESPACE = "kube-system";
 const [minor = ""] = /\d+\.\d+/.exec(SIM_VERSION) ?? [];
-/** A worker reads it when it starts, and after that only through its balancer (balancer.ts). */
+/**
+ * The name of the worker configuration ConfigMap. A worker reads it at startup, and afterwards only through its load
+ * balancer (balancer.ts).
+ */
 export const WORKER_CONFIG = `worker-config-default-${minor}`;
 export const AGENT = "konnectivity-agent";
 export const BALANCER_HOST = "localhost";
 
-/** An external address is dialled as it is; without one it is the leader's own, or the balancer of each node. */
-function dialled(config: ClusterConfig): { readonly host: string; readonly port: number } {
+/**
+ * Agents dial the external address if there is one, otherwise their node's load balancer if enabled, and otherwise the
+ * leader.
+ */
+function chooseAgentTarget(config: ClusterConfig): { readonly host: string; readonly port: number } {
   const { spec } = config;
   const port = numberAt(spec, 8132, "konnectivity", "agentPort");
   const external = hostIn(textAt(spec, "api", "externalAddress"));
@@ -27,7 +33,7 @@ function dialled(config: ClusterConfig): { readonly host: string; readonly port:
     : { host: textAt(spec, "api", "address"), port };
 }
 
-/** The leader's own API server, and those of the other members of etcd. */
+/** Returns the addresses of the leader's API server and those of the other etcd members. */
 function apiServers(store: Store, { spec }: ClusterConfig): readonly string[] {
   const resource = findResource(store.resources(), "etcdmembers");
   const own = textAt(spec, "storage", "etcd", "peerAddress");
@@ -39,8 +45,8 @@ function apiServers(store: Store, { spec }: ClusterConfig): readonly string[] {
     .toSorted();
 }
 
-function objectsOf(config: ClusterConfig, addresses: string): readonly KubeObject[] {
-  const { host, port } = dialled(config);
+function buildSettingsObjects(config: ClusterConfig, addresses: string): readonly KubeObject[] {
+  const { host, port } = chooseAgentTarget(config);
   const balancing = at(config.spec, "network", "nodeLocalLoadBalancing") ?? {};
   const args = [`--proxy-server-host=${host}`, `--proxy-server-port=${port}`];
   return [
@@ -63,18 +69,18 @@ function objectsOf(config: ClusterConfig, addresses: string): readonly KubeObjec
   ];
 }
 
-/** Gives the function that looks once: whoever leads writes its own. */
+/** Returns a function to poll, which writes this controller's settings while it is the leader. */
 export function createSettings(store: Store, config: ClusterConfig, leads: () => boolean): () => void {
   let written: string | undefined;
   return () => {
     const addresses = leads() ? JSON.stringify(apiServers(store, config)) : undefined;
     if (addresses !== undefined && addresses !== written)
-      for (const object of objectsOf(config, addresses)) if (!isThere(store, object)) store.put(object);
+      for (const object of buildSettingsObjects(config, addresses)) if (!isUpToDate(store, object)) store.put(object);
     written = addresses;
   };
 }
 
-function isThere(store: Store, object: KubeObject): boolean {
+function isUpToDate(store: Store, object: KubeObject): boolean {
   const resource = findResource(store.resources(), object.kind);
   const found = resource === undefined ? undefined : store.get(resource, NAMESPACE, object.metadata.name);
   return found !== undefined && ["data", "spec"].every((key) => Bun.deepEquals(found[key], object[key]));

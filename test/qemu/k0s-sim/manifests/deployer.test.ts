@@ -1,4 +1,4 @@
-/** Stacks of manifests as a real k0s was seen to treat them, on a clock of the test's own. */
+/** Tests that the simulator handles manifest stacks as the real k0s was observed to, using a fake clock. */
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,20 +8,20 @@ import { findResource, type KubeObject } from "../resources.ts";
 import { openStore, type Store } from "../store.ts";
 import { createDeployer } from "./deployer.ts";
 
-let folder: string;
+let directory: string;
 let store: Store;
 let nowMs: number;
-let look: () => void;
-let said: string[];
+let poll: () => void;
+let logLines: string[];
 let stderr: { mockRestore(): void };
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "manifests-"));
-  store = openStore(join(folder, "db"));
+  directory = mkdtempSync(join(tmpdir(), "manifests-"));
+  store = openStore(join(directory, "db"));
   nowMs = 0;
-  said = [];
+  logLines = [];
   stderr = spyOn(process.stderr, "write").mockImplementation((text) => {
-    said.push(String(text).replace(/^time="[^"]*" /, ""));
+    logLines.push(String(text).replace(/^time="[^"]*" /, ""));
     return true;
   });
   start();
@@ -29,34 +29,34 @@ beforeEach(() => {
 afterEach(() => {
   stderr.mockRestore();
   store.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function start(): void {
   const options = { store, leads: () => true, nowMs: () => nowMs };
-  const deploy = createDeployer({ ...options, root: join(folder, "stacks") });
+  const deploy = createDeployer({ ...options, root: join(directory, "stacks") });
   const collect = createCollector({ ...options, isSingle: false });
-  look = () => {
+  poll = () => {
     deploy();
     collect();
   };
 }
-function pass(seconds: number): void {
+function advanceSeconds(seconds: number): void {
   for (let tick = 0; tick < seconds * 10; tick += 1) {
-    look();
+    poll();
     nowMs += 100;
   }
 }
 function write(stack: string, name: string, text: string): string {
-  mkdirSync(join(folder, "stacks", stack), { recursive: true });
-  writeFileSync(join(folder, "stacks", stack, name), text);
-  return join(folder, "stacks", stack, name);
+  mkdirSync(join(directory, "stacks", stack), { recursive: true });
+  writeFileSync(join(directory, "stacks", stack, name), text);
+  return join(directory, "stacks", stack, name);
 }
 const configMap = (name: string, namespace = "namespace: default"): string =>
   `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\n  ${namespace}\ndata: {a: b}\n`;
 const WIDGET =
   "apiVersion: widgets.example.org/v1\nkind: Widget\nmetadata:\n  name: w\n  namespace: default\nspec: {}\n";
-const KIND = `apiVersion: apiextensions.k8s.io/v1
+const WIDGET_CRD = `apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: widgets.widgets.example.org}
 spec:
@@ -65,79 +65,79 @@ spec:
   names: {kind: Widget, plural: widgets}
   versions: [{name: v1, storage: true}]
 `;
-const found = (kind: string, name: string): KubeObject | undefined => {
+const findObject = (kind: string, name: string): KubeObject | undefined => {
   const resource = findResource(store.resources(), kind);
   return resource === undefined ? undefined : store.get(resource, "default", name);
 };
 
-describe("objects that are refused", () => {
-  test("don't keep the others from being made, and are tried ten times within a minute; then it is silent", () => {
+describe("rejected objects", () => {
+  test("do not block the others, and are tried ten times within a minute before k0s gives up", () => {
     write("site", "a.yaml", configMap("a"));
     write("site", "b.yaml", `${WIDGET}---\n${configMap("c-nons", "labels: {}")}`);
-    pass(3);
-    expect([found("configmap", "a") === undefined, found("configmap", "c-nons")]).toEqual([false, undefined]);
-    pass(62);
+    advanceSeconds(3);
+    expect([findObject("configmap", "a") === undefined, findObject("configmap", "c-nons")]).toEqual([false, undefined]);
+    advanceSeconds(62);
     const error = `error="cannot create resource c-nons: the server does not allow this method on the requested resource\\nmapping error: no matches for kind \\"Widget\\" in version \\"widgets.example.org/v1\\""`;
-    const tries = said.filter((line) => line.startsWith("level=warning"));
+    const tries = logLines.filter((line) => line.startsWith("level=warning"));
     expect(tries).toHaveLength(10);
     expect(tries.at(-1)).toBe(
       `level=warning msg="Failed to apply manifests in attempt #10, retrying after backoff" component=applier-site ${error}\n`,
     );
-    expect(said.at(-1)).toBe(`level=error msg="Failed to apply manifests" component=applier-site ${error}\n`);
-    const lines = said.length;
-    pass(600);
-    expect(said).toHaveLength(lines);
+    expect(logLines.at(-1)).toBe(`level=error msg="Failed to apply manifests" component=applier-site ${error}\n`);
+    const lines = logLines.length;
+    advanceSeconds(600);
+    expect(logLines).toHaveLength(lines);
   });
 
-  test("because their kind comes later are made only when a file of the stack is touched", () => {
+  test("whose CRD arrives later are created only when a file of the stack is touched", () => {
     const file = write("site", "w.yaml", WIDGET);
-    pass(70);
-    write("kinds", "kind.yaml", KIND);
-    pass(60);
-    expect(found("widgets", "w")).toBeUndefined();
+    advanceSeconds(70);
+    write("kinds", "kind.yaml", WIDGET_CRD);
+    advanceSeconds(60);
+    expect(findObject("widgets", "w")).toBeUndefined();
     utimesSync(file, 1, 1);
-    pass(5);
-    expect(found("widgets", "w")).toBeObject();
+    advanceSeconds(5);
+    expect(findObject("widgets", "w")).toBeObject();
   });
 
-  test("keep what was taken out of the stack in the cluster", () => {
+  test("prevent pruning of objects that were removed from the stack", () => {
     write("site", "a.yaml", configMap("a"));
-    pass(3);
-    rmSync(join(folder, "stacks/site/a.yaml"));
+    advanceSeconds(3);
+    rmSync(join(directory, "stacks/site/a.yaml"));
     write("site", "w.yaml", WIDGET);
-    pass(70);
-    expect(found("configmap", "a")?.metadata.deletionTimestamp).toBeUndefined();
+    advanceSeconds(70);
+    expect(findObject("configmap", "a")?.metadata.deletionTimestamp).toBeUndefined();
   });
 });
 
-describe("the objects of a folder", () => {
+describe("the objects of a stack", () => {
   beforeEach(() => {
     write("site", "a.yaml", configMap("a"));
-    pass(3);
-    expect(found("configmap", "a")).toBeObject();
+    advanceSeconds(3);
+    expect(findObject("configmap", "a")).toBeObject();
   });
-  const remove = (path: string): void => rmSync(join(folder, "stacks", path), { recursive: true });
+  const remove = (path: string): void => rmSync(join(directory, "stacks", path), { recursive: true });
 
-  test.each(["site", "site/a.yaml"])("leave within seconds when %s goes while k0s runs", (path) => {
+  test.each(["site", "site/a.yaml"])("are deleted within seconds if %s is removed while k0s runs", (path) => {
     remove(path);
-    pass(8);
-    expect(found("configmap", "a")).toBeUndefined();
+    advanceSeconds(8);
+    expect(findObject("configmap", "a")).toBeUndefined();
   });
-  test("stay for ever when it goes while k0s is stopped", () => {
+  test("stay forever if its directory is removed while k0s is stopped", () => {
     remove("site");
     start();
-    pass(600);
-    expect(found("configmap", "a")?.metadata.deletionTimestamp).toBeUndefined();
+    advanceSeconds(600);
+    expect(findObject("configmap", "a")?.metadata.deletionTimestamp).toBeUndefined();
   });
-  test("that was emptied while k0s was stopped are deleted at its start, and to be seen for some time yet", () => {
+  test("are deleted at the next start if it was emptied while k0s was stopped, but stay visible for a while", () => {
     remove("site/a.yaml");
     start();
-    pass(15);
-    expect(found("configmap", "a")?.metadata).toMatchObject({
+    advanceSeconds(15);
+    expect(findObject("configmap", "a")?.metadata).toMatchObject({
       deletionTimestamp: expect.any(String),
       finalizers: ["foregroundDeletion"],
     });
-    pass(10);
-    expect(found("configmap", "a")).toBeUndefined();
+    advanceSeconds(10);
+    expect(findObject("configmap", "a")).toBeUndefined();
   });
 });

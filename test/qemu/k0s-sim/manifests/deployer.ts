@@ -1,6 +1,7 @@
 /**
- * The manifest deployer: each folder below manifests/ is a stack. It is applied when k0s comes to lead and when a .yaml of it
- * changes, ten times within a minute where something is refused, and after that not before a file is touched again.
+ * Simulates the k0s manifest deployer. Each directory under manifests/ is a stack, which is applied when k0s becomes
+ * the leader and when one of its .yaml files changes. If an object is rejected, k0s tries ten times within a minute,
+ * and then not again until a file is touched.
  */
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,17 +12,17 @@ import { hasHelmDirectory } from "./own-stacks.ts";
 import { readStack } from "./read.ts";
 import { applyStack, prune } from "./stack.ts";
 
-/** Handled by k0s itself: a note is left there and nothing applied. */
+/** k0s manages these stacks itself. It leaves a note in their directories and applies nothing from them. */
 const RESERVED = new Set(["helm", "api-config", "autopilot", "etcd-member", "bootstraprbac", "windows"]);
-/** Changes are gathered for so long. */
+/** Changes are debounced for this long. */
 const SETTLE_MS = 1000;
 
-interface Stack {
-  /** The files as they were last seen. */
+interface StackProgress {
+  /** The signature of the files at the last poll. */
   seen: string;
-  /** When the last change will have settled; undefined: none since it was taken up. */
+  /** When the latest change's debounce ends, or undefined if no change is pending. */
   settledMs: number | undefined;
-  /** Tries so far of the round that goes on. */
+  /** The number of attempts in the current round. */
   tries: number;
   dueMs: number | undefined;
 }
@@ -31,7 +32,7 @@ const manifestsIn = (directory: string): readonly string[] =>
     .filter((name) => name.endsWith(".yaml") && statSync(join(directory, name)).isFile())
     .toSorted();
 
-/** A file that is touched counts as changed. */
+/** The signature includes the mtime, so a touched file counts as changed. */
 function signatureOf(directory: string): string {
   return manifestsIn(directory)
     .map((name) => {
@@ -44,7 +45,7 @@ function signatureOf(directory: string): string {
 const stacksIn = (root: string): readonly string[] =>
   existsSync(root) ? readdirSync(root).filter((name) => statSync(join(root, name)).isDirectory()) : [];
 
-function applyFolder(store: Store, stack: string, directory: string): string | undefined {
+function applyDirectory(store: Store, stack: string, directory: string): string | undefined {
   const files = manifestsIn(directory).map((name) => ({ name, text: readFileSync(join(directory, name), "utf8") }));
   const content = readStack(files);
   if (!content.isRead) return content.problem;
@@ -53,8 +54,8 @@ function applyFolder(store: Store, stack: string, directory: string): string | u
 }
 
 /**
- * Gives the function that looks once. A folder that is moved away counts as removed: upstream may keep its objects then,
- * and nobody should rely on that.
+ * Returns a function that polls the stacks once. A directory that is moved away counts as removed; upstream may keep
+ * its objects, but nothing should rely on that.
  */
 export function createDeployer(options: {
   readonly store: Store;
@@ -63,27 +64,28 @@ export function createDeployer(options: {
   readonly nowMs: () => number;
 }): () => void {
   const { store, root, leads, nowMs } = options;
-  const stacks = new Map<string, Stack>();
+  const stacks = new Map<string, StackProgress>();
 
-  function lookAt(name: string): void {
+  function pollStack(name: string): void {
     const directory = join(root, name);
     const seen = signatureOf(directory);
     const stack = stacks.get(name) ?? { seen, settledMs: nowMs() + SETTLE_MS, tries: 0, dueMs: undefined };
     stacks.set(name, stack);
     if (stack.seen !== seen) stack.settledMs = nowMs() + SETTLE_MS;
     stack.seen = seen;
-    // A change while it is tried is taken up when the ten are over; each try reads the files anew.
+    // A change during a round of retries starts a new round only after the ten attempts. Each attempt rereads the
+    // files.
     if (stack.dueMs === undefined && stack.settledMs !== undefined && nowMs() >= stack.settledMs) {
       log("info", "Applying manifests", `applier-${name}`);
       Object.assign(stack, { settledMs: undefined, tries: 0, dueMs: nowMs() });
     }
     if (stack.dueMs === undefined || nowMs() < stack.dueMs) return;
-    const error = applyFolder(store, name, directory);
+    const error = applyDirectory(store, name, directory);
     stack.dueMs = undefined;
     if (error === undefined) return;
     stack.tries += 1;
-    const said = `Failed to apply manifests in attempt #${stack.tries}, retrying after backoff`;
-    log("warning", said, `applier-${name}`, { error });
+    const message = `Failed to apply manifests in attempt #${stack.tries}, retrying after backoff`;
+    log("warning", message, `applier-${name}`, { error });
     if (stack.tries < STACK_TRIES) stack.dueMs = nowMs() + stackDelayMs(stack.tries);
     else log("error", "Failed to apply manifests", `applier-${name}`, { error });
   }
@@ -94,7 +96,7 @@ export function createDeployer(options: {
       return;
     }
     for (const name of stacksIn(root)) {
-      if (!RESERVED.has(name) || (name === "helm" && hasHelmDirectory())) lookAt(name);
+      if (!RESERVED.has(name) || (name === "helm" && hasHelmDirectory())) pollStack(name);
       else if (!existsSync(join(root, name, "ignored.txt")))
         writeFileSync(join(root, name, "ignored.txt"), `The contents of ${name} are ignored by k0s.\n`);
     }

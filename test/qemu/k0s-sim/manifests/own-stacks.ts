@@ -10,7 +10,7 @@ import { renderChart } from "../helm/template.ts";
 import { fault } from "../stand-in.ts";
 import { writeWhole } from "../write-whole.ts";
 
-const FILL_MS = 4000;
+const FILL_DELAY_MS = 4000;
 const CNI_FILES: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
   kuberouter: [["kuberouter/kube-router.yaml", "kube-router"]],
   calico: [["calico/calico-ServiceAccount-calico-node.yaml", "calico-node"]],
@@ -32,7 +32,7 @@ export function createOwnStacks(root: string, config: ClusterConfig, nowMs: () =
   const helm = hasHelmDirectory() ? ["helm"] : [];
   for (const name of ["calico", "calico_init", "coredns", "kubeproxy", "kuberouter", ...helm])
     mkdirSync(join(root, name), { recursive: true });
-  let dueMs: number | undefined = nowMs() + FILL_MS;
+  let dueMs: number | undefined = nowMs() + FILL_DELAY_MS;
   return () => {
     if (dueMs === undefined || nowMs() < dueMs) return;
     dueMs = undefined;

@@ -1,4 +1,4 @@
-/** Objects that belong together: applied all at once, and what is no longer among them is deleted. */
+/** Applies a manifest stack's objects together, and prunes those that are no longer part of it. */
 import { createHash } from "node:crypto";
 import { refusedBy } from "../admission.ts";
 import { resourceOf, type KubeObject } from "../resources.ts";
@@ -9,14 +9,14 @@ export const STACK_LABEL = "k0s.k0sproject.io/stack";
 const CHECKSUM = "k0s.k0sproject.io/stack-checksum";
 
 /**
- * Who names no namespace comes first; one that is refused does not keep the others from being made. Gives what was refused
- * in k0s's words; then nothing is deleted either.
+ * Applies objects without a namespace first. A rejected object does not block the others, but it prevents pruning.
+ * Returns the rejections as k0s words them.
  */
-export function applyStack(store: Store, stack: string, wanted: readonly KubeObject[]): readonly string[] {
+export function applyStack(store: Store, stack: string, objects: readonly KubeObject[]): readonly string[] {
   const failures: string[] = [];
   const applied = new Set<string>();
-  const isFirst = (object: KubeObject): boolean => (object.metadata.namespace ?? "") === "";
-  for (const object of [...wanted.filter(isFirst), ...wanted.filter((each) => !isFirst(each))]) {
+  const hasNoNamespace = (object: KubeObject): boolean => (object.metadata.namespace ?? "") === "";
+  for (const object of [...objects.filter(hasNoNamespace), ...objects.filter((each) => !hasNoNamespace(each))]) {
     const failure = applyObject(store, stack, object);
     if (failure === undefined) applied.add(identityOf(object));
     else failures.push(failure);
@@ -60,7 +60,10 @@ function applyObject(store: Store, stack: string, object: KubeObject): string | 
 const identityOf = (object: KubeObject): string =>
   `${object.kind}|${object.apiVersion.split("/").slice(0, -1).join("/")}|${object.metadata.namespace ?? ""}|${object.metadata.name}`;
 
-/** In the foreground: an object stays to be seen until the garbage collector has had it (garbage.ts). */
+/**
+ * Deletes the stack's objects that are not in `kept`. Deletion is in the foreground, so an object stays visible until
+ * it is garbage collected (garbage.ts).
+ */
 export function prune(store: Store, stack: string, kept: ReadonlySet<string>): void {
   for (const object of store.all()) {
     const { labels, deletionTimestamp } = object.metadata;
