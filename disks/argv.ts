@@ -1,11 +1,15 @@
 import type { DiskFilesystemStep } from "./model.ts";
 
-/** `--lock`: udev does not probe a disk while somebody holds the BSD lock on it (systemd.io/BLOCK_DEVICE_LOCKING). */
+/**
+ * With `--lock`, wipefs takes the BSD lock on the disk, and udev does not probe a locked disk
+ * (systemd.io/BLOCK_DEVICE_LOCKING).
+ */
 export const wipeArgv = (path: string): string[] => ["wipefs", "--lock=yes", "-a", path];
 
 /**
- * The filesystem without its label. One `-F` only: it spares questions, whereas two would also format what is in use.
- * One per cent is reserved instead of five: this is a data disk, root's reserve keeps no system alive.
+ * Builds the mkfs command, which creates the filesystem without a label. A single `-F` suppresses prompts; a second one
+ * would also format a device that is in use. ext4 reserves 1% instead of 5%, because a data disk does not need root's
+ * reserve to keep the system running.
  */
 export function mkfsArgv(step: Pick<DiskFilesystemStep, "filesystem" | "uuid" | "device">): string[] {
   const { path } = step.device;
@@ -15,15 +19,16 @@ export function mkfsArgv(step: Pick<DiskFilesystemStep, "filesystem" | "uuid" | 
 }
 
 /**
- * The label is the mark of completion, set when mkfs has ended well and all of it is on the platter. The UUID can't be
- * that mark: both mkfs write the superblock that holds it themselves, and what reaches the disk first is not ours to say.
+ * Builds the command that sets the filesystem label. The label marks the filesystem as complete, so it is set only
+ * after mkfs has succeeded and its writes are flushed. The UUID cannot be that marker: both mkfs tools write it with
+ * the superblock, and we do not control which writes reach the disk first.
  */
 export const labelArgv = (step: Pick<DiskFilesystemStep, "filesystem" | "label" | "device">): string[] =>
   step.filesystem === "ext4"
     ? ["tune2fs", "-L", step.label, step.device.path]
     : ["xfs_admin", "-L", step.label, step.device.path];
 
-/** fsync of the device node: flushes the page cache and the disk's own. */
+/** Running `sync` on a device node calls fsync, which flushes both the page cache and the disk's write cache. */
 export const syncArgv = (path: string): string[] => ["sync", path];
 
 export function filesystemArgv(step: DiskFilesystemStep): string[][] {

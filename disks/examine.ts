@@ -1,15 +1,21 @@
-/** `mdadm --examine`, as far as an inventory needs it: whose member a disk is, and where its data starts. */
+/**
+ * Parses the parts of `mdadm --examine` that the inventory needs: which array a member belongs to, and where its data
+ * starts.
+ */
 import { clean, parseProperties } from "./parse.ts";
 
 export interface Superblock {
-  /** 8:8:8:8 with colons. */
+  /** The array UUID in mdadm's format: four groups of eight hex digits, separated by colons. */
   readonly uuid: string;
   readonly name?: string;
   readonly level?: string;
   readonly expectedMembers?: number;
 }
 
-/** `mdadm --examine --export DEVICE`; undefined when it names no array. The homehost (`any:`) is cut off the name. */
+/**
+ * Parses `mdadm --examine --export DEVICE`, or returns undefined if the output names no array. The homehost prefix
+ * (`any:`) is removed from the name.
+ */
 export function parseExamineExport(stdout: string): Superblock | undefined {
   const values = parseProperties(stdout);
   const uuid = values.get("MD_UUID");
@@ -26,9 +32,10 @@ export function parseExamineExport(stdout: string): Superblock | undefined {
 }
 
 /**
- * Where the first byte of the array is on this member, from `mdadm --examine DEVICE`; undefined when this member does
- * not hold it. In the layouts that mdadm makes by default the first chunk is on the member of role 0, on RAID 1 on all; on
- * RAID 6 (left-symmetric: drivers/md/raid5.c, raid5_compute_sector) role 0 begins with Q and the data with role 1.
+ * Parses `mdadm --examine DEVICE` and returns the offset of the array's first byte on this member, or undefined if the
+ * member does not hold that byte. In mdadm's default layouts the first chunk is on the member with role 0, and on every
+ * member in RAID 1. In RAID 6 (left-symmetric: drivers/md/raid5.c, raid5_compute_sector) role 0 starts with Q parity
+ * and the data starts on role 1.
  */
 export function parseDataStart(stdout: string): number | undefined {
   const offset = /^\s*Data Offset : (\d+) sectors/m.exec(stdout)?.[1];

@@ -12,11 +12,11 @@ import type { MemberFacts } from "./inventory.ts";
 import { buildInventory, busOf, flatten } from "./inventory.ts";
 import { clean, parseBlkid, parseLsblk, parseWipefs } from "./parse.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const sample = (name: string): string => readFileSync(join(import.meta.dir, "testdata", name)).toString("utf8");
-const has = (name: string): boolean => {
+const hasSample = (name: string): boolean => {
   try {
     return readFileSync(join(import.meta.dir, "testdata", name)).length > 0;
   } catch {
@@ -24,7 +24,7 @@ const has = (name: string): boolean => {
   }
 };
 
-/** Disk of the captured machine by its kernel name: the serial is `FD-` and this. */
+/** Maps each device path of the captured machine to its serial number without the `FD-` prefix. */
 const serials: Readonly<Record<string, string>> = Object.fromEntries(
   [...flatten(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt")))).values()].map((node) => [
     node.path,
@@ -37,15 +37,18 @@ function unwrap<T>(result: { readonly ok: true; readonly value: T } | { readonly
   return result.value;
 }
 
-/** The captured machine, answering as its tools did. */
-async function captured(lsblk: string, boot = {}) {
-  const answer = (prefix: string) => (request: ExecRequest) => {
+/** Reads the inventory from a fake host whose tools replay output captured on a real machine. */
+async function readCapturedInventory(lsblk: string, boot = {}) {
+  const replaySample = (prefix: string) => (request: ExecRequest) => {
     const path = request.argv.at(-1) ?? "";
     const part = /^\/dev\/sdj(\d)$/.exec(path)?.[1];
     const name = part === undefined ? `${prefix}-${serials[path]}.txt` : `${prefix}-gpt-part${part}.txt`;
-    const text = has(name) ? sample(name) : "";
+    const text = hasSample(name) ? sample(name) : "";
     const rc = /^rc=(\d+)$/m.exec(text)?.[1];
-    return { stdout: text.replace(/^rc=\d+\n?/m, ""), exitCode: rc === undefined ? (has(name) ? 0 : 2) : Number(rc) };
+    return {
+      stdout: text.replace(/^rc=\d+\n?/m, ""),
+      exitCode: rc === undefined ? (hasSample(name) ? 0 : 2) : Number(rc),
+    };
   };
   const host = fakeHost({
     files: {
@@ -54,12 +57,14 @@ async function captured(lsblk: string, boot = {}) {
       "/sys/class/block/sdg/holders/md9": "",
     },
     programs: {
-      udevadm: (request) => (request.argv[1] === "settle" ? "" : answer("udevadm-info")(withName(request))),
+      udevadm: (request) => (request.argv[1] === "settle" ? "" : replaySample("udevadm-info")(withName(request))),
       lsblk: () => sample(lsblk),
-      wipefs: (request) => ({ ...answer("wipefs-J")(request), exitCode: 0 }),
-      blkid: answer("blkid-p-export"),
+      wipefs: (request) => ({ ...replaySample("wipefs-J")(request), exitCode: 0 }),
+      blkid: replaySample("blkid-p-export"),
       mdadm: (request) =>
-        request.argv.includes("--export") ? answer("mdadm-examine-export")(request) : answer("mdadm-examine")(request),
+        request.argv.includes("--export")
+          ? replaySample("mdadm-examine-export")(request)
+          : replaySample("mdadm-examine")(request),
     },
   });
   if (lsblk.includes("idle")) {
@@ -75,8 +80,8 @@ const withName = (request: ExecRequest): ExecRequest => ({
 });
 
 describe("readInventory on eighteen foreign disks", () => {
-  test("sees what is on each, whole disks and partitions", async () => {
-    const { inventory } = await captured("lsblk-json-b-O-foreign-disks-idle.txt");
+  test("reports the content of each disk and partition", async () => {
+    const { inventory } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt");
     const content = Object.fromEntries(
       inventory.disks.map((disk) => [disk.identity.serial ?? disk.path, describeContent(disk)]),
     );
@@ -92,19 +97,21 @@ describe("readInventory on eighteen foreign disks", () => {
     });
     expect(content["FD-gpt"]).toStartWith("gpt on the whole disk at 0x200, gpt on the whole disk at 0x18fffe00, vfat");
     expect(content["FD-gpt"]).toContain("on partition 2");
-    const probed = inventory.disks.filter((disk) => has(`wipefs-J-${disk.identity.serial?.replace("FD-", "")}.txt`));
+    const probed = inventory.disks.filter((disk) =>
+      hasSample(`wipefs-J-${disk.identity.serial?.replace("FD-", "")}.txt`),
+    );
     expect(probed.length).toBe(14);
     expect(probed.filter((disk) => !holdsData(disk)).map((disk) => disk.identity.serial)).toEqual(["FD-zer"]);
   });
 
-  test("the disk that the live system mounted its root from is the medium", async () => {
+  test("marks the disk that holds the live system's root as the boot media", async () => {
     const medium = { medium: { device: "/dev/vda", mountPoint: "/run/ap/lower" } };
-    const { inventory } = await captured("lsblk-json-b-O-foreign-disks-idle.txt", medium);
+    const { inventory } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt", medium);
     expect(inventory.disks.filter((disk) => disk.isBootMedium).map((disk) => disk.path)).toEqual(["/dev/vda"]);
   });
 
-  test("links and identity come from udev and lsblk together, without links of this boot only", async () => {
-    const { inventory } = await captured("lsblk-json-b-O-foreign-disks-idle.txt");
+  test("combines links and identity from udev and lsblk, and omits links that change between boots", async () => {
+    const { inventory } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt");
     expect(inventory.disks.find((disk) => disk.path === "/dev/sda")).toMatchObject({
       links: ["/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_FD-md12a", "/dev/disk/by-path/pci-0000:00:04.0-scsi-0:0:0:0"],
       identity: { serial: "FD-md12a", model: "QEMU HARDDISK", sizeBytes: 100663296 },
@@ -112,8 +119,8 @@ describe("readInventory on eighteen foreign disks", () => {
     });
   });
 
-  test("finds the arrays by their superblocks, none of them running", async () => {
-    const { inventory } = await captured("lsblk-json-b-O-foreign-disks-idle.txt");
+  test("finds stopped arrays by their superblocks", async () => {
+    const { inventory } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt");
     expect(inventory.arrays.map(({ name, level, memberPaths }) => ({ name, level, memberPaths }))).toContainEqual({
       name: "foreign12",
       level: "raid1",
@@ -122,8 +129,8 @@ describe("readInventory on eighteen foreign disks", () => {
     expect(inventory.arrays.every((array) => array.path === undefined)).toBe(true);
   });
 
-  test("runs nothing that could write, and no mdadm on a disk that shows no superblock", async () => {
-    const { calls } = await captured("lsblk-json-b-O-foreign-disks-idle.txt");
+  test("runs only read-only commands, and skips mdadm for a disk without a superblock", async () => {
+    const { calls } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt");
     const programs = calls.filter((call) => call.startsWith("exec "));
     expect(programs.length).toBeGreaterThan(40);
     for (const call of programs)
@@ -136,8 +143,8 @@ describe("readInventory on eighteen foreign disks", () => {
 });
 
 describe("readInventory on a machine with a running array", () => {
-  test("both members are held by it, idle; an inactive array that lsblk hides is seen in sysfs", async () => {
-    const { inventory } = await captured("lsblk-json-b-O-one-array.txt");
+  test("reports an idle array as the user of both members, and finds in sysfs an inactive array that lsblk hides", async () => {
+    const { inventory } = await readCapturedInventory("lsblk-json-b-O-one-array.txt");
     const users = Object.fromEntries(inventory.disks.map((disk) => [disk.path, disk.users]));
     expect(users["/dev/sda"]).toEqual([{ kind: "md", name: "md127", isBusy: false }]);
     expect(users["/dev/sdb"]).toEqual([{ kind: "md", name: "md127", isBusy: false }]);
@@ -146,21 +153,24 @@ describe("readInventory on a machine with a running array", () => {
   });
 });
 
-const useOf = ({ disks }: DiskUse) =>
+const pickUsageFields = ({ disks }: DiskUse) =>
   disks.map(({ path, identity, users, isBootMedium }) => ({ path, identity, users, isBootMedium }));
 
-test("every disk was probed again before each step that destroys, only to learn who uses it", async () => {
+test("reads which disks are in use without probing any disk", async () => {
   const boot = { mode: "live", medium: { device: "/dev/sdj1", mountPoint: "/run/medium" } } as const;
-  const { inventory, host } = await captured("lsblk-json-b-O-one-array.txt", boot);
+  const { inventory, host } = await readCapturedInventory("lsblk-json-b-O-one-array.txt", boot);
   const probes = (): number => host.calls.filter((call) => /\b(blkid|wipefs|mdadm|dd) /.test(call)).length;
   const before = probes();
   expect(before).toBeGreaterThan(0);
-  expect(useOf(unwrap(await readDiskUse(host, boot)))).toEqual(useOf(inventory));
+  expect(pickUsageFields(unwrap(await readDiskUse(host, boot)))).toEqual(pickUsageFields(inventory));
   expect(probes()).toBe(before);
 });
 
-/** A machine made of lsblk nodes only; every probe finds nothing. The look without probes must agree on each. */
-async function machineOf(
+/**
+ * Reads the inventory of a machine built from lsblk nodes, on which every probe finds nothing. Also asserts that the
+ * probe-free usage query agrees with it.
+ */
+async function readFakeInventory(
   blockdevices: readonly object[],
   files: Record<string, string> = {},
   links: Record<string, string> = {},
@@ -177,11 +187,11 @@ async function machineOf(
   const use = unwrap(await readDiskUse(host, { mode: "disk" }));
   expect(host.calls[0]).toContain("udevadm settle");
   const inventory = unwrap(await readInventory(host, { mode: "disk" }));
-  expect(useOf(use)).toEqual(useOf(inventory));
+  expect(pickUsageFields(use)).toEqual(pickUsageFields(inventory));
   return inventory;
 }
 
-const block = (path: string, more: object = {}): object => ({
+const blockNode = (path: string, more: object = {}): object => ({
   path,
   kname: path.replace("/dev/", ""),
   type: "disk",
@@ -193,16 +203,18 @@ const block = (path: string, more: object = {}): object => ({
 
 describe("readInventory", () => {
   test("a mount on LVM on an array on a partition makes the disk busy", async () => {
-    const { disks } = await machineOf([
-      block("/dev/sda", {
+    const { disks } = await readFakeInventory([
+      blockNode("/dev/sda", {
         children: [
-          block("/dev/sda1", {
+          blockNode("/dev/sda1", {
             type: "part",
             partn: 1,
             children: [
-              block("/dev/md0", {
+              blockNode("/dev/md0", {
                 type: "raid1",
-                children: [{ ...block("/dev/mapper/vg0-root"), kname: "dm-0", type: "lvm", mountpoints: ["/mnt/x"] }],
+                children: [
+                  { ...blockNode("/dev/mapper/vg0-root"), kname: "dm-0", type: "lvm", mountpoints: ["/mnt/x"] },
+                ],
               }),
             ],
           }),
@@ -217,9 +229,9 @@ describe("readInventory", () => {
   });
 
   test("two paths below a multipath mapping are one disk", async () => {
-    const mapping = { ...block("/dev/mapper/mpatha"), kname: "dm-0", type: "mpath" };
-    const path = (name: string): object => block(name, { wwn: "0x5000c5", children: [mapping] });
-    const { disks } = await machineOf([path("/dev/sda"), path("/dev/sdb")], {
+    const mapping = { ...blockNode("/dev/mapper/mpatha"), kname: "dm-0", type: "mpath" };
+    const path = (name: string): object => blockNode(name, { wwn: "0x5000c5", children: [mapping] });
+    const { disks } = await readFakeInventory([path("/dev/sda"), path("/dev/sdb")], {
       "/sys/class/block/sda/holders/dm-0": "",
       "/sys/class/block/sdb/holders/dm-0": "",
       "/sys/class/block/dm-0/dm/uuid": "mpath-35000c5",
@@ -228,24 +240,24 @@ describe("readInventory", () => {
     expect(disks).toMatchObject([{ path: "/dev/mapper/mpatha", identity: { wwn: "0x5000c5" }, users: [] }]);
   });
 
-  test("volumes that pods have by iSCSI, nbd, rbd, DRBD or ublk are no disks of the machine; that of an iSCSI adapter is one", async () => {
+  test("ignores pod volumes attached by iSCSI, nbd, rbd, DRBD or ublk, but lists a disk on an iSCSI adapter", async () => {
     const overTcp = { tran: "iscsi", subsystems: "block:scsi:platform" };
-    const mapping = { ...block("/dev/mapper/mpatha"), kname: "dm-0", type: "mpath" };
-    const { disks } = await machineOf([
-      block("/dev/nbd0"),
-      block("/dev/rbd12"),
-      block("/dev/drbd1000"),
-      block("/dev/ublkb0"),
-      block("/dev/sda", overTcp),
-      block("/dev/sdb", { ...overTcp, children: [mapping] }),
-      block("/dev/sdc", { tran: "iscsi", subsystems: "block:scsi:pci" }),
+    const mapping = { ...blockNode("/dev/mapper/mpatha"), kname: "dm-0", type: "mpath" };
+    const { disks } = await readFakeInventory([
+      blockNode("/dev/nbd0"),
+      blockNode("/dev/rbd12"),
+      blockNode("/dev/drbd1000"),
+      blockNode("/dev/ublkb0"),
+      blockNode("/dev/sda", overTcp),
+      blockNode("/dev/sdb", { ...overTcp, children: [mapping] }),
+      blockNode("/dev/sdc", { tran: "iscsi", subsystems: "block:scsi:pci" }),
     ]);
     expect(disks.map(({ path }) => path)).toEqual(["/dev/sdc"]);
   });
 
-  test("a selector for NVMe found the volume that a pod has over TCP", async () => {
-    const { disks } = await machineOf(
-      [0, 1, 2, 3].map((number) => block(`/dev/nvme${number}n1`, { tran: "nvme" })),
+  test("ignores NVMe volumes attached over TCP or RDMA", async () => {
+    const { disks } = await readFakeInventory(
+      [0, 1, 2, 3].map((number) => blockNode(`/dev/nvme${number}n1`, { tran: "nvme" })),
       {
         "/sys/class/block/nvme0n1/device/transport": "pcie\n",
         "/sys/class/block/nvme1n1/device/nvme1/transport": "pcie\n",
@@ -256,9 +268,9 @@ describe("readInventory", () => {
     expect(disks.map(({ path }) => path)).toEqual(["/dev/nvme0n1", "/dev/nvme1n1"]);
   });
 
-  test("a program that has a raw disk open makes it busy; udev looking at it does not", async () => {
-    const { disks } = await machineOf(
-      [block("/dev/sda"), block("/dev/sdb")],
+  test("marks a disk as busy when a program has it open, unless that program is udev", async () => {
+    const { disks } = await readFakeInventory(
+      [blockNode("/dev/sda"), blockNode("/dev/sdb")],
       { "/proc/12/comm": "qemu-system-x86\n", "/proc/13/comm": "(udev-worker)\n" },
       { "/proc/12/fd/5": "/dev/sda", "/proc/13/fd/5": "/dev/sdb" },
     );
@@ -268,10 +280,10 @@ describe("readInventory", () => {
     ]);
   });
 
-  test("swap, and the disk under the running system", async () => {
-    const { disks } = await machineOf([
-      block("/dev/sda", { mountpoints: ["[SWAP]"] }),
-      block("/dev/sdb", { children: [block("/dev/sdb8", { type: "part", partn: 8, mountpoints: ["/var"] })] }),
+  test("detects swap and the system disk", async () => {
+    const { disks } = await readFakeInventory([
+      blockNode("/dev/sda", { mountpoints: ["[SWAP]"] }),
+      blockNode("/dev/sdb", { children: [blockNode("/dev/sdb8", { type: "part", partn: 8, mountpoints: ["/var"] })] }),
     ]);
     expect(disks).toMatchObject([
       { users: [{ kind: "swap", name: "/dev/sda", isBusy: true }], isSystemDisk: false },
@@ -279,14 +291,14 @@ describe("readInventory", () => {
     ]);
   });
 
-  test("what is no disk is not listed: rom, loop, an empty card reader, boot areas of a chip, zram", async () => {
-    const { disks } = await machineOf([
-      block("/dev/sr0", { type: "rom" }),
-      block("/dev/loop0", { type: "loop" }),
-      block("/dev/sdc", { size: 0 }),
-      block("/dev/mmcblk0boot0"),
-      block("/dev/zram0"),
-      block("/dev/mmcblk0", { children: [block("/dev/mmcblk0p1", { type: "part" })] }),
+  test("omits devices that are not disks: rom, loop, empty card readers, eMMC boot areas and zram", async () => {
+    const { disks } = await readFakeInventory([
+      blockNode("/dev/sr0", { type: "rom" }),
+      blockNode("/dev/loop0", { type: "loop" }),
+      blockNode("/dev/sdc", { size: 0 }),
+      blockNode("/dev/mmcblk0boot0"),
+      blockNode("/dev/zram0"),
+      blockNode("/dev/mmcblk0", { children: [blockNode("/dev/mmcblk0p1", { type: "part" })] }),
     ]);
     expect(disks.map((disk) => disk.path)).toEqual(["/dev/mmcblk0"]);
     expect(disks[0]?.partitions).toEqual([{ path: "/dev/mmcblk0p1", number: 1, sizeBytes: 1000 }]);
@@ -296,7 +308,7 @@ describe("readInventory", () => {
     const host = fakeHost({
       programs: {
         udevadm: () => "",
-        lsblk: () => JSON.stringify({ blockdevices: [block("/dev/sda")] }),
+        lsblk: () => JSON.stringify({ blockdevices: [blockNode("/dev/sda")] }),
         wipefs: () => ({ exitCode: null, signal: "SIGSEGV" }),
         blkid: () => ({ exitCode: 2 }),
       },
@@ -305,13 +317,14 @@ describe("readInventory", () => {
     expect(inventory.unknown).toEqual(["/dev/sda: wipefs failed: killed by SIGSEGV"]);
   });
 
-  test("an array of ours whose filesystem can't be read seemed empty, and wipe: true destroyed it", async () => {
+  test("reports an array with an unreadable filesystem as unknown, not empty", async () => {
     const host = fakeHost({
       programs: {
         udevadm: () => "",
-        lsblk: () => JSON.stringify({ blockdevices: [block("/dev/sda")] }),
+        lsblk: () => JSON.stringify({ blockdevices: [blockNode("/dev/sda")] }),
         wipefs: () => '{"signatures": [{"type": "linux_raid_member", "offset": "0x1000"}]}',
-        blkid: ({ argv }) => (argv.includes("-O") ? { exitCode: 2, stderr: cutOff } : "TYPE=linux_raid_member\n"),
+        blkid: ({ argv }) =>
+          argv.includes("-O") ? { exitCode: 2, stderr: readErrorTrace } : "TYPE=linux_raid_member\n",
         mdadm: ({ argv }) =>
           sample(argv.includes("--export") ? "mdadm-examine-export-md12a.txt" : "mdadm-examine-md12b.txt"),
       },
@@ -324,8 +337,8 @@ describe("readInventory", () => {
 
   const trace = (...lines: readonly string[]): string =>
     lines.map((line) => `491: libblkid: LOWPROBE: ${line}\n`).join("");
-  const nothing = trace("<-- leaving probing loop (failed=1) [SUBLKS idx=65]");
-  const cutOff = trace(
+  const emptyTrace = trace("<-- leaving probing loop (failed=1) [SUBLKS idx=65]");
+  const readErrorTrace = trace(
     "\tread: off=1000274944 len=512",
     "\tread failed: Input/output error",
     "<-- leaving probing loop (failed=-5) [SUBLKS idx=1]",
@@ -335,21 +348,21 @@ describe("readInventory", () => {
   test.each([
     ["nothing fails", {}, []],
     [
-      "wipefs ends its list and exits with 0",
-      { wipefs: cutOff },
+      "wipefs stops early and exits with 0",
+      { wipefs: readErrorTrace },
       ["the search for what is on it was not finished: Input/output error"],
     ],
     [
-      "blkid exits as if nothing were there",
-      { blkid: cutOff },
+      "blkid exits as if the disk were blank",
+      { blkid: readErrorTrace },
       ["the search for what is on it was not finished: Input/output error"],
     ],
     ["its first MiB", { first: ddError }, ["its first MiB can't be read: Input/output error"]],
     ["its last MiB", { last: ddError }, ["its last MiB can't be read: Input/output error"]],
-  ] as const)("a disk with an unreadable sector counted as blank: %s", async (_, fails, said) => {
+  ] as const)("reports a disk as unknown only if a read fails: %s", async (_, fails, expectedProblems) => {
     const {
-      wipefs = nothing,
-      blkid = nothing,
+      wipefs = emptyTrace,
+      blkid = emptyTrace,
       first,
       last,
     }: Partial<Record<"wipefs" | "blkid" | "first" | "last", string>> = fails;
@@ -357,24 +370,24 @@ describe("readInventory", () => {
     const host = fakeHost({
       programs: {
         udevadm: () => "",
-        lsblk: () => JSON.stringify({ blockdevices: [block("/dev/sda")] }),
+        lsblk: () => JSON.stringify({ blockdevices: [blockNode("/dev/sda")] }),
         wipefs: () => ({ stdout: '{"signatures": []}', stderr: wipefs }),
         blkid: () => ({ exitCode: 2, stderr: blkid }),
         dd: ({ argv }) => read(argv.includes("skip=0") ? first : last),
       },
     });
     const inventory = unwrap(await readInventory(host, { mode: "disk" }));
-    expect(inventory.unknown).toEqual(said.map((line) => `/dev/sda: ${line}`));
+    expect(inventory.unknown).toEqual(expectedProblems.map((line) => `/dev/sda: ${line}`));
   });
 });
 
 describe("parsers", () => {
-  test("invalid UTF-8 of a DDF member is neither a crash nor a blank disk", () => {
+  test("parses a DDF member despite invalid UTF-8 in the output", () => {
     expect(unwrap(parseWipefs(sample("wipefs-J-ddfa.txt")))).toMatchObject([{ type: "ddf_raid_member" }]);
     expect(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt"))).length).toBe(19);
   });
 
-  test("identity padded with NULs and blanks is trimmed", () => {
+  test("trims NUL and space padding from identity strings", () => {
     expect(clean("ABC\0\0\0  ")).toBe("ABC");
     expect(clean(" \0")).toBeUndefined();
   });
@@ -383,7 +396,7 @@ describe("parsers", () => {
     expect(parseBlkid("TYPE=LVM2_member\nLABEL=my\\ disk\n")).toEqual([{ type: "LVM2_member", label: "my disk" }]);
   });
 
-  test("superblocks of 0.90, 1.x and DDF, and none", () => {
+  test("parses 0.90, 1.x and DDF superblocks, and returns undefined if there is none", () => {
     expect(parseExamineExport(sample("mdadm-examine-export-md12a.txt"))).toEqual({
       uuid: "557c5b94:881be2de:bc5f369b:49d8761f",
       name: "foreign12",
@@ -395,19 +408,19 @@ describe("parsers", () => {
     expect(parseExamineExport(sample("mdadm-examine-export-zer.txt"))).toBeUndefined();
   });
 
-  test("the first byte of an array is on every mirror member, else on the member of role 0 only", () => {
+  test("finds the data offset only on members that hold the array's first byte", () => {
     const mirror = sample("mdadm-examine-md12b.txt");
     expect(parseDataStart(mirror)).toBe(1024 * 1024);
     const stripe = mirror.replace("Raid Level : raid1", "Raid Level : raid0");
     expect(parseDataStart(stripe)).toBeUndefined();
     expect(parseDataStart(stripe.replace("Active device 1", "Active device 0"))).toBe(1024 * 1024);
-    // On RAID 6 the member of role 0 begins with a checksum.
+    // In RAID 6 the member with role 0 starts with parity.
     const double = mirror.replace("Raid Level : raid1", "Raid Level : raid6");
     expect(parseDataStart(double)).toBe(1024 * 1024);
     expect(parseDataStart(double.replace("Active device 1", "Active device 0"))).toBeUndefined();
   });
 
-  test("any text at all gives a value or an error", () => {
+  test("never throws, whatever the input", () => {
     fc.assert(
       fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
         parseLsblk(text);
@@ -418,8 +431,8 @@ describe("parsers", () => {
     );
   });
 
-  test("the bus is the transport, or what the subsystems say where lsblk has none", () => {
-    const [node] = unwrap(parseLsblk(JSON.stringify({ blockdevices: [block("/dev/sda", { tran: "sata" })] })));
+  test("derives the bus from the transport, or from the subsystems if lsblk reports no transport", () => {
+    const [node] = unwrap(parseLsblk(JSON.stringify({ blockdevices: [blockNode("/dev/sda", { tran: "sata" })] })));
     if (node === undefined) throw new Error("no node");
     expect(busOf(node)).toBe("sata");
     const { transport: _, ...silent } = node;
@@ -428,7 +441,7 @@ describe("parsers", () => {
   });
 });
 
-test("the half of a mirrored system that was away is a disk of the running system, though nothing is mounted from it", () => {
+test("treats a dropped member of the system mirror as a system disk, although nothing is mounted from it", () => {
   const tree = ["vda", "vdb", "vdc"].map((name) => ({
     name,
     path: `/dev/${name}`,

@@ -1,32 +1,41 @@
-/** Everything that was read → the inventory. Pure: tests feed it captured output of real machines. */
+/**
+ * Builds the disk inventory from raw tool output. The code is pure, so tests can feed it output captured on real
+ * machines.
+ */
 import type { Bus, Disk, DiskIdentity, DiskUser, Inventory, MdArray, Partition, Signature } from "../lib/core/disk.ts";
 import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
 import { clean } from "./parse.ts";
 
 export interface RawInventory {
   readonly tree: readonly BlockNode[];
-  /** By device path: of disks and partitions. */
+  /** The signatures found on each disk and partition, by device path. */
   readonly signatures: ReadonlyMap<string, readonly ProbedSignature[]>;
-  /** By device path: what the table calls the partition, where lsblk does not know it: udev may not have looked yet. */
+  /**
+   * Partition table entries by device path. They are the fallback when lsblk has none because udev has not probed the
+   * partition yet.
+   */
   readonly entries: ReadonlyMap<string, PartitionEntry>;
-  /** By device path: udev's properties. */
+  /** The udev properties of each device, by device path. */
   readonly udev: ReadonlyMap<string, ReadonlyMap<string, string>>;
-  /** By kernel name, from /sys/class/block/NAME/holders: shows inactive arrays too, which lsblk leaves out. */
+  /**
+   * The holders of each device by kernel name, from /sys/class/block/NAME/holders. They include inactive arrays, which
+   * lsblk omits.
+   */
   readonly holders: ReadonlyMap<string, readonly string[]>;
-  /** By kernel name: the name and UUID of a mapping. */
+  /** The name and UUID of each device-mapper device, by kernel name. */
   readonly mappings: ReadonlyMap<string, { readonly name: string; readonly uuid: string }>;
-  /** By device path: programs that have it open. */
+  /** The programs that have each device open, by device path. */
   readonly openers: ReadonlyMap<string, readonly string[]>;
   readonly arrays: readonly MemberFacts[];
-  /** Device paths that the boot medium is, as far as known. */
+  /** The known device paths of the boot media. */
   readonly mediumPaths: readonly string[];
   readonly mediumMountPoint?: string;
   readonly unknown: readonly string[];
-  /** Which types of lsblk count as disks; loop devices do in tests only. */
+  /** The lsblk device types that count as disks. Only tests include loop devices. */
   readonly diskTypes: readonly string[];
 }
 
-/** What `mdadm --examine` says of one member, and what stands inside the array if that could be seen. */
+/** The `mdadm --examine` data of one array member, plus the filesystem inside the array if it could be read. */
 export interface MemberFacts {
   readonly path: string;
   readonly uuid: string;
@@ -38,18 +47,18 @@ export interface MemberFacts {
   readonly label?: string;
 }
 
-/** One physical disk: the node to use, and the paths of it when multipath bundles several. */
-interface Physical {
+/** A physical disk: the block device to use, and its underlying paths if multipath combines several. */
+interface PhysicalDisk {
   readonly top: BlockNode;
   readonly paths: readonly BlockNode[];
 }
 
-const systemPoints = ["/", "/usr", "/boot", "/efi", "/etc", "/var", "/var/lib/corium"];
+const systemMountPoints = ["/", "/usr", "/boot", "/efi", "/etc", "/var", "/var/lib/corium"];
 
 export function buildInventory(raw: RawInventory): Inventory {
   const nodes = flatten(raw.tree);
   const arrays = toArrays(raw);
-  const disks = withHalves(
+  const disks = markSystemMirrorMembers(
     physicalDisks(raw).map((physical) => toDisk(physical, raw, nodes)),
     arrays,
   );
@@ -70,21 +79,27 @@ export const flatten = (tree: readonly BlockNode[]): ReadonlyMap<string, BlockNo
   return nodes;
 };
 
-/** `mmcblk0boot0` and `rpmb` are areas of the chip with their own write protection, not disks. */
+/** `mmcblk0boot0` and `rpmb` are eMMC hardware areas with their own write protection, so they do not count as disks. */
 export const isDiskNode = (node: BlockNode, types: readonly string[]): boolean =>
   types.includes(node.type) &&
   node.sizeBytes > 0 &&
   !/^mmcblk\d+(boot\d+|rpmb|gp\d+)$/.test(node.kernelName) &&
   !/^(zram|ram|fd)\d+$/.test(node.kernelName) &&
-  !isVolumeOfPod(node);
+  !isPodVolume(node);
 
-/** Attached over the network by a storage driver. What an iSCSI adapter brings is there from power-on, and is a disk. */
-const isVolumeOfPod = ({ kernelName, transport, subsystems }: BlockNode): boolean =>
+/**
+ * Detects a volume that a storage driver attached over the network. A device on an iSCSI adapter is present from
+ * power-on, so it counts as a disk.
+ */
+const isPodVolume = ({ kernelName, transport, subsystems }: BlockNode): boolean =>
   /^(nbd|rbd|drbd|ublkb)\d+$/.test(kernelName) || (transport === "iscsi" && !subsystems.includes("pci"));
 
-/** Two paths of one disk below a multipath mapping are that one disk, and the mapping is the way to it. */
-export function physicalDisks(raw: Pick<RawInventory, "tree" | "diskTypes">): readonly Physical[] {
-  const plain: Physical[] = [];
+/**
+ * Lists the physical disks. All paths below one multipath mapping count as a single disk, which is accessed through the
+ * mapping.
+ */
+export function physicalDisks(raw: Pick<RawInventory, "tree" | "diskTypes">): readonly PhysicalDisk[] {
+  const plain: PhysicalDisk[] = [];
   const bundles = new Map<string, { readonly top: BlockNode; readonly paths: BlockNode[] }>();
   for (const node of raw.tree.filter((each) => isDiskNode(each, raw.diskTypes))) {
     const mapping = node.children.find((child) => child.type === "mpath");
@@ -99,21 +114,21 @@ export function physicalDisks(raw: Pick<RawInventory, "tree" | "diskTypes">): re
   return [...plain, ...bundles.values()];
 }
 
-/** The device nodes whose content is the disk's: itself and its partitions. */
+/** Returns the block devices that hold a disk's content: the disk itself and its partitions. */
 export const contentNodes = (top: BlockNode): readonly BlockNode[] => [
   top,
   ...top.children.filter((child) => child.type === "part"),
 ];
 
-function toDisk({ top, paths }: Physical, raw: RawInventory, nodes: ReadonlyMap<string, BlockNode>): Disk {
+function toDisk({ top, paths }: PhysicalDisk, raw: RawInventory, nodes: ReadonlyMap<string, BlockNode>): Disk {
   const [first = top] = paths.toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const content = contentNodes(top);
-  const links = [top, ...paths].flatMap((node) => linksOf(node, raw));
-  const partitions = content.slice(1).map((node, at) => toPartition(node, at, raw.entries.get(node.path)));
-  const users = content.flatMap((node) => usersOf(node, raw, nodes));
-  const everywhere = [...content, ...paths].map((node) => node.path);
+  const links = [top, ...paths].flatMap((node) => listStableLinks(node, raw));
+  const partitions = content.slice(1).map((node, index) => toPartition(node, index, raw.entries.get(node.path)));
+  const users = content.flatMap((node) => findUsers(node, raw, nodes));
+  const devicePaths = [...content, ...paths].map((node) => node.path);
   const isBootMedium =
-    everywhere.some((path) => raw.mediumPaths.includes(path)) ||
+    devicePaths.some((path) => raw.mediumPaths.includes(path)) ||
     (raw.mediumMountPoint !== undefined && users.some((user) => user.name === raw.mediumMountPoint));
   return {
     path: top.path,
@@ -127,37 +142,43 @@ function toDisk({ top, paths }: Physical, raw: RawInventory, nodes: ReadonlyMap<
     isRemovable: first.isRemovable || busOf(first) === "usb",
     isReadOnly: first.isReadOnly,
     partitions,
-    signatures: content.flatMap((node) => signaturesOf(node, top, raw)),
-    users: unique(users),
+    signatures: content.flatMap((node) => listSignatures(node, top, raw)),
+    users: uniqueUsers(users),
     isBootMedium,
-    isSystemDisk: !isBootMedium && isSystem(users, partitions),
+    isSystemDisk: !isBootMedium && holdsRunningSystem(users, partitions),
   };
 }
 
-/** Root, state or /var stand on it; or it has our partitions and one of them is in use, wherever it is mounted. */
-function isSystem(users: readonly DiskUser[], partitions: readonly Partition[]): boolean {
+/**
+ * A disk is a system disk if it holds root, state or /var, or if it has Corium's partitions and is in use, wherever it
+ * is mounted.
+ */
+function holdsRunningSystem(users: readonly DiskUser[], partitions: readonly Partition[]): boolean {
   const mounts = users.filter((user) => user.kind === "mount").map((user) => user.name);
-  if (mounts.some((point) => systemPoints.includes(point) || point.startsWith("/boot/"))) return true;
+  if (mounts.some((point) => systemMountPoints.includes(point) || point.startsWith("/boot/"))) return true;
   return users.length > 0 && partitions.some((part) => /^corium-(root|state)/.test(part.label ?? ""));
 }
 
-/** Older lsblk has no PARTN: the number is what the kernel's name ends with. */
-const numberOf = (node: BlockNode, at: number): number =>
-  node.partitionNumber ?? Number(/(\d+)$/.exec(node.kernelName)?.[1] ?? at + 1);
+/** Older lsblk versions have no PARTN column, so the fallback is the number at the end of the kernel name. */
+const getPartitionNumber = (node: BlockNode, index: number): number =>
+  node.partitionNumber ?? Number(/(\d+)$/.exec(node.kernelName)?.[1] ?? index + 1);
 
-function toPartition(node: BlockNode, at: number, entry: PartitionEntry = {}): Partition {
+function toPartition(node: BlockNode, index: number, entry: PartitionEntry = {}): Partition {
   const { partUuid = entry.partUuid, partLabel = entry.partLabel } = node;
   return {
     path: node.path,
-    number: numberOf(node, at),
+    number: getPartitionNumber(node, index),
     sizeBytes: node.sizeBytes,
     ...(partUuid === undefined ? {} : { partUuid }),
     ...(partLabel === undefined ? {} : { label: partLabel }),
   };
 }
 
-/** The half of a mirrored system that was away has no mount above it, and still is no disk for anything else. */
-function withHalves(disks: readonly Disk[], arrays: readonly MdArray[]): readonly Disk[] {
+/**
+ * Marks every member of the system mirror as a system disk. A member that dropped out has nothing mounted from it, but
+ * must not be used for anything else.
+ */
+function markSystemMirrorMembers(disks: readonly Disk[], arrays: readonly MdArray[]): readonly Disk[] {
   const hasMember = (disk: Disk, array: MdArray): boolean =>
     disk.partitions.some(({ path }) => array.memberPaths.includes(path));
   const system = disks.filter(({ isSystemDisk }) => isSystemDisk);
@@ -167,26 +188,29 @@ function withHalves(disks: readonly Disk[], arrays: readonly MdArray[]): readonl
   );
 }
 
-function signaturesOf(node: BlockNode, top: BlockNode, raw: RawInventory): Signature[] {
-  const place = node === top ? "the whole disk" : `partition ${numberOf(node, 0)}`;
+function listSignatures(node: BlockNode, top: BlockNode, raw: RawInventory): Signature[] {
+  const location = node === top ? "the whole disk" : `partition ${getPartitionNumber(node, 0)}`;
   return (raw.signatures.get(node.path) ?? []).map(({ type, offsetBytes, uuid, label }) => ({
     type,
     device: node.path,
-    where: offsetBytes === undefined ? place : `${place} at 0x${offsetBytes.toString(16)}`,
+    where: offsetBytes === undefined ? location : `${location} at 0x${offsetBytes.toString(16)}`,
     ...(uuid === undefined ? {} : { uuid }),
     ...(label === undefined ? {} : { label }),
   }));
 }
 
-/** Who uses the node, anywhere above it. An array or mapping is busy when something above it is. */
-function usersOf(
+/**
+ * Finds everything that uses the device, directly or through stacked devices. An array or mapping is busy if anything
+ * on top of it is busy.
+ */
+function findUsers(
   node: BlockNode | undefined,
   raw: RawInventory,
   nodes: ReadonlyMap<string, BlockNode>,
   seen: ReadonlySet<string> = new Set(),
 ): DiskUser[] {
   if (node === undefined || seen.has(node.kernelName)) return [];
-  const mine: DiskUser[] = [
+  const directUsers: DiskUser[] = [
     ...node.mountPoints.map((point): DiskUser =>
       point === "[SWAP]"
         ? { kind: "swap", name: node.path, isBusy: true }
@@ -194,13 +218,13 @@ function usersOf(
     ),
     ...(raw.openers.get(node.path) ?? []).map((name): DiskUser => ({ kind: "open", name, isBusy: true })),
   ];
-  const held = (raw.holders.get(node.kernelName) ?? node.children.map((child) => child.kernelName))
+  const indirectUsers = (raw.holders.get(node.kernelName) ?? node.children.map((child) => child.kernelName))
     .filter((name) => nodes.get(name)?.type !== "part")
-    .flatMap((name) => holderUsers(name, raw, nodes, new Set([...seen, node.kernelName])));
-  return [...mine, ...held];
+    .flatMap((name) => findHolderUsers(name, raw, nodes, new Set([...seen, node.kernelName])));
+  return [...directUsers, ...indirectUsers];
 }
 
-function holderUsers(
+function findHolderUsers(
   name: string,
   raw: RawInventory,
   nodes: ReadonlyMap<string, BlockNode>,
@@ -209,12 +233,12 @@ function holderUsers(
   const holder = nodes.get(name);
   const parts = holder?.children.filter((child) => child.type === "part") ?? [];
   const above = [
-    ...usersOf(holder ?? placeholder(name), raw, nodes, seen),
-    ...parts.flatMap((part) => usersOf(part, raw, nodes, seen)),
+    ...findUsers(holder ?? placeholder(name), raw, nodes, seen),
+    ...parts.flatMap((part) => findUsers(part, raw, nodes, seen)),
   ];
   const isBusy = above.some((user) => user.isBusy);
   const mapping = raw.mappings.get(name);
-  // A multipath mapping is no user of its disk: it is the disk.
+  // A multipath mapping represents the disk itself, so it does not count as a user.
   if (mapping?.uuid.startsWith("mpath-") === true || holder?.type === "mpath") return above;
   const kind = name.startsWith("md")
     ? "md"
@@ -226,7 +250,10 @@ function holderUsers(
   return [{ kind, name: mapping?.name ?? name, isBusy }, ...above];
 }
 
-/** A holder that lsblk does not show, such as an inactive array: it can have holders of its own, but no mounts. */
+/**
+ * Creates a node for a holder that lsblk omits, such as an inactive array. Such a holder can have holders of its own,
+ * but no mounts.
+ */
 const placeholder = (kernelName: string): BlockNode => ({
   path: `/dev/${kernelName}`,
   kernelName,
@@ -243,17 +270,20 @@ const placeholder = (kernelName: string): BlockNode => ({
   children: [],
 });
 
-const unique = (users: readonly DiskUser[]): readonly DiskUser[] => [
+const uniqueUsers = (users: readonly DiskUser[]): readonly DiskUser[] => [
   ...new Map(users.map((user) => [`${user.kind} ${user.name}`, user])).values(),
 ];
 
-const linksOf = (node: BlockNode, raw: RawInventory): string[] =>
+const listStableLinks = (node: BlockNode, raw: RawInventory): string[] =>
   (raw.udev.get(node.path)?.get("DEVLINKS") ?? "")
     .split(" ")
-    // by-diskseq, by-label and the like are of this boot or of the content, not of the disk.
+    // Links such as by-diskseq and by-label depend on the boot or on the content, so they do not identify the disk.
     .filter((link) => /^\/dev\/(disk\/by-(id|path)\/|mapper\/)/.test(link));
 
-/** lsblk first, udev where lsblk is silent: NVMe and virtio serials are missing from one or the other. */
+/**
+ * Takes each identity field from lsblk and falls back to udev, because either tool can lack NVMe and virtio serial
+ * numbers.
+ */
 export function identityOf(node: BlockNode, raw: Pick<RawInventory, "udev">): DiskIdentity {
   const udev = raw.udev.get(node.path);
   const read = (...keys: string[]): string | undefined =>

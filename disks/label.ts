@@ -3,8 +3,8 @@ import { sha256Of } from "../lib/core/sha256.ts";
 const limits = { ext4: 16, xfs: 12 } as const;
 
 /**
- * `corium-NAME`, as long as the filesystem can hold it (ext4 16 bytes, xfs 12). A longer one keeps its start, and
- * five letters of a digest keep `data-a` and `data-b` apart.
+ * Returns the label `corium-NAME` if it fits (16 bytes for ext4, 12 for xfs). A longer label is truncated and ends in
+ * five characters of a digest, so that `data-a` and `data-b` stay distinct.
  */
 export function filesystemLabel(name: string, filesystem: "ext4" | "xfs"): string {
   const label = `corium-${name}`;

@@ -2,15 +2,17 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { Disk, DiskUser, Inventory, MdArray } from "../lib/core/disk.ts";
 import { describeContent, describeDisk, describeUser, holdsData } from "./describe.ts";
 
-/** A disk that the document wants for something. */
+/** A disk that an entry in the document claims. */
 export interface DiskClaim {
   readonly disk: Disk;
-  /** The field that names it: `raid[0].devices[1]`. */
+  /** The document field that names the disk, for example `raid[0].devices[1]`. */
   readonly field: string;
   readonly wipe: boolean;
-  /** What is on it is adopted, or was begun by us: neither consent nor a wipe is asked for. */
+  /**
+   * True if the content is adopted or comes from an earlier run of ours. Such a disk needs neither consent nor a wipe.
+   */
   readonly isOurs: boolean;
-  /** What is there was found whole and is used as it is: nothing of this plan writes over it. */
+  /** True if the content was found complete and is used unchanged, so the plan never overwrites it. */
   readonly isKept?: boolean;
 }
 
@@ -22,14 +24,16 @@ const error = (code: string, path: string, message: string, hint: string): Findi
   hint,
 });
 
-/** Everything that forbids touching these disks; empty: each may be made blank. */
+/**
+ * Returns every reason why the claimed disks must not be touched. An empty list means that all of them may be wiped.
+ */
 export function lintClaims(claims: readonly DiskClaim[], inventory: Inventory): Finding[] {
-  return [...lintTwice(claims), ...claims.flatMap((claim) => lintClaim(claim, claims, inventory))];
+  return [...lintDuplicateClaims(claims), ...claims.flatMap((claim) => lintClaim(claim, claims, inventory))];
 }
 
-function lintTwice(claims: readonly DiskClaim[]): Finding[] {
-  return claims.flatMap((claim, at) => {
-    const earlier = claims.slice(0, at).find((other) => other.disk === claim.disk);
+function lintDuplicateClaims(claims: readonly DiskClaim[]): Finding[] {
+  return claims.flatMap((claim, index) => {
+    const earlier = claims.slice(0, index).find((other) => other.disk === claim.disk);
     if (earlier === undefined) return [];
     const message = `disk ${describeDisk(claim.disk)} is claimed already by ${earlier.field}`;
     return [error("claimed-twice", claim.field, message, "name another disk")];
@@ -39,9 +43,9 @@ function lintTwice(claims: readonly DiskClaim[]): Finding[] {
 function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: Inventory): Finding[] {
   const { disk, field } = claim;
   const findings: Finding[] = [];
-  const blind = inventory.unknown.filter((line) => isAbout(line, disk));
-  if (blind.length > 0) {
-    const message = `disk ${describeDisk(disk)} can't be judged: ${blind.join("; ")}`;
+  const readProblems = inventory.unknown.filter((line) => isAbout(line, disk));
+  if (readProblems.length > 0) {
+    const message = `disk ${describeDisk(disk)} can't be judged: ${readProblems.join("; ")}`;
     findings.push(
       claim.isKept === true
         ? { ...error("unreadable", field, message, "it is used as it is: replace it soon"), severity: "warning" }
@@ -54,7 +58,7 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: In
     findings.push(error("in-use", field, message, "a disk in use is never touched, whatever wipe says: free it first"));
   }
   if (holdsData(disk) && !claim.wipe) {
-    const message = `disk ${describeDisk(disk)} holds data: ${describeContent(disk)}${nameArrays(disk, inventory)}`;
+    const message = `disk ${describeDisk(disk)} holds data: ${describeContent(disk)}${describeArrayMembership(disk, inventory)}`;
     findings.push(error("holds-data", field, message, "wipe: true destroys it; or name another disk"));
   }
   for (const user of disk.users.filter((each) => !each.isBusy)) {
@@ -63,7 +67,7 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: In
   return findings;
 }
 
-/** An idle array or mapping is taken down first, if every disk below it may be lost. */
+/** An idle array or mapping can be stopped first, but only if every disk below it may be wiped. */
 function lintHolder(user: DiskUser, claim: DiskClaim, claims: readonly DiskClaim[], inventory: Inventory): Finding[] {
   const { disk, field } = claim;
   const held = `disk ${describeDisk(disk)} is held by ${describeUser(user, inventory)}`;
@@ -83,8 +87,11 @@ function lintHolder(user: DiskUser, claim: DiskClaim, claims: readonly DiskClaim
   return [error("held", field, held, "wipe: true takes it down and destroys what is on it")];
 }
 
-/** Nobody may have assembled it, but its other members are what the loss of this one breaks. */
-function nameArrays(disk: Disk, inventory: Inventory): string {
+/**
+ * Names the arrays that the disk belongs to. Even if an array is not assembled, wiping this member affects the other
+ * members.
+ */
+function describeArrayMembership(disk: Disk, inventory: Inventory): string {
   const isMember = (each: Disk, array: MdArray): boolean =>
     [each, ...each.partitions].some(({ path }) => array.memberPaths.includes(path));
   return inventory.arrays
@@ -97,6 +104,6 @@ function nameArrays(disk: Disk, inventory: Inventory): string {
     .join("");
 }
 
-/** Whether a line that says what could not be read is about this disk. */
+/** Returns true if a read-failure message refers to this disk or to one of its partitions. */
 export const isAbout = (line: string, disk: Disk): boolean =>
   [disk.path, ...disk.partitions.map((part) => part.path)].some((path) => line.startsWith(`${path}:`));

@@ -2,7 +2,7 @@ import type { DiskIdentity } from "../lib/core/disk.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import type { StepBase } from "../lib/core/step.ts";
 
-/** One node of `lsblk --json -b -O`, a device that may stand below several parents. */
+/** A device in the output of `lsblk --json -b -O`. The same device can appear below several parents. */
 export interface BlockNode {
   readonly path: string;
   /** Kernel name: `sda`, `md127`, `dm-0`. */
@@ -25,15 +25,17 @@ export interface BlockNode {
   readonly partitionNumber?: number;
   readonly partUuid?: string;
   readonly partLabel?: string;
-  /** What udev saw of the filesystem on it: to look at, never to decide about data. */
+  /** The filesystem type that udev cached. Use it for display only, never to decide whether a disk holds data. */
   readonly filesystem?: string;
   readonly label?: string;
-  /** Counts each disk and each change of medium since boot; since util-linux 2.39. */
+  /**
+   * The disk sequence number, which increases with every new disk or media change since boot. Requires util-linux 2.39.
+   */
   readonly sequence?: string;
   readonly children: readonly BlockNode[];
 }
 
-/** What a signature scan of one device node gave. */
+/** A signature found by scanning one block device. */
 export interface ProbedSignature {
   readonly type: string;
   readonly offsetBytes?: number;
@@ -46,10 +48,13 @@ export interface PartitionEntry {
   readonly partLabel?: string;
 }
 
-/** A device as a step names it: the path of this boot, and who must be found behind it before anything is lost. */
+/**
+ * The device that a step acts on: its path in this boot, and the identity that must be found at that path before
+ * anything is destroyed.
+ */
 export interface StepDevice {
   readonly path: string;
-  /** Absent for an array, which its UUID in the path names. */
+  /** Arrays have no identity, because the UUID in their path identifies them. */
   readonly identity?: DiskIdentity;
 }
 
@@ -63,9 +68,9 @@ export interface DiskFilesystemStep extends StepBase {
   readonly kind: "disk:filesystem";
   readonly device: StepDevice;
   readonly filesystem: "ext4" | "xfs";
-  /** Chosen beforehand. */
+  /** The filesystem UUID, which is chosen at planning time. */
   readonly uuid: string;
-  /** Set as the very last act: a filesystem that has it was made completely. */
+  /** The label is set last, so a filesystem that has it is complete. */
   readonly label: string;
   readonly destroys: readonly DiskIdentity[];
 }
@@ -76,20 +81,23 @@ export interface DiskMountStep extends StepBase {
   readonly uuid: string;
   readonly filesystem: "ext4" | "xfs";
   readonly unit: string;
-  /** The unit itself and the drop-ins of units that need it. */
+  /** The mount unit, and the drop-ins for units that depend on it. */
   readonly files: readonly RenderedFile[];
-  /** What enabling the unit links. */
+  /** The symlink that enabling the unit creates. */
   readonly wantsLink: string;
-  /** The folder below the mount refuses writes while nothing is mounted. */
+  /** If true, the mount point directory is immutable, so it rejects writes while nothing is mounted. */
   readonly isPointImmutable: boolean;
 }
 
-/** What an earlier document of a first boot that is not over mounted, and this one does not. */
+/**
+ * Removes a mount that an earlier document created during an unfinished first boot and that the current document no
+ * longer has.
+ */
 export interface DiskUnmountStep extends StepBase {
   readonly kind: "disk:unmount";
   readonly point: string;
   readonly unit: string;
-  /** Drop-ins and links that belong to the unit; it goes last itself. */
+  /** The unit's drop-ins and symlinks. The unit file itself is removed last. */
   readonly files: readonly string[];
   readonly unitPath: string;
 }

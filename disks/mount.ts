@@ -1,4 +1,4 @@
-/** Folders that k0s, its kubelet and its containers live in: a mount that has to do with them is waited for by k0s. */
+/** The directories used by k0s, its kubelet and its containers. k0s waits for any mount that overlaps one of them. */
 const k0sPaths = [
   "/var/lib/k0s",
   "/var/lib/kubelet",
@@ -10,10 +10,10 @@ const k0sPaths = [
   "/usr/libexec/k0s",
 ] as const;
 
-/** Whether the point is at, under or above a folder of k0s. */
+/** Returns true if the mount point is at, below or above a k0s directory. */
 export const isK0sMount = (point: string): boolean =>
   k0sPaths.some((path) => path === point || path.startsWith(`${point}/`) || point.startsWith(`${path}/`));
 
-/** Outer mounts first; then by name, so that the document's order decides nothing. */
+/** Sorts parent mounts first and then by name, so that the order in the document does not matter. */
 export const byDepth = (a: string, b: string): number =>
   a.split("/").length - b.split("/").length || (a < b ? -1 : a > b ? 1 : 0);

@@ -22,7 +22,7 @@ export interface MountReport {
 }
 
 const count = z.union([z.number(), z.string()]).nullish();
-const found = z.looseObject({
+const findmntSchema = z.looseObject({
   filesystems: z.array(
     z.looseObject({
       target: z.string(),
@@ -36,9 +36,11 @@ const found = z.looseObject({
   ),
 });
 
-/** `findmnt --json -b --list`; a later mount on the same point hides the earlier one, so the last one counts. */
+/**
+ * Parses `findmnt --json -b --list`. A later mount hides an earlier one on the same mount point, so the last one wins.
+ */
 export function parseFindmnt(stdout: string): readonly MountedFilesystem[] {
-  const parsed = found.safeParse(parseJson(stdout));
+  const parsed = findmntSchema.safeParse(parseJson(stdout));
   if (!parsed.success) return [];
   const mounts = parsed.data.filesystems.map((each): MountedFilesystem => {
     const size = toNumber(each.size);
@@ -56,7 +58,7 @@ export function parseFindmnt(stdout: string): readonly MountedFilesystem[] {
   return [...new Map(mounts.map((mount) => [mount.point, mount])).values()];
 }
 
-/** What is not mounted is reported too, as what it is: not mounted. */
+/** Builds a report for every given mount point, including those where nothing is mounted. */
 export function reportMounts(points: readonly string[], mounts: readonly MountedFilesystem[]): readonly MountReport[] {
   return points.map((path) => {
     const mount = mounts.find((each) => each.point === path);

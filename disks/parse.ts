@@ -1,4 +1,4 @@
-/** Output of util-linux and udev → what disks/inventory.ts works with. Nothing here trusts a tool to print valid JSON. */
+/** Parses util-linux and udev output for disks/inventory.ts. No parser here assumes that a tool prints valid JSON. */
 import { z } from "zod";
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
@@ -8,11 +8,11 @@ import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
 const text = z.union([z.string(), z.number()]).nullish();
-/** util-linux before 2.33 prints "1" and "512"; a later one true and 512. */
+/** Before version 2.33, util-linux prints "1" and "512" as strings. Later versions print true and 512. */
 const flag = z.union([z.boolean(), z.string()]).nullish();
 const count = z.union([z.number(), z.string()]).nullish();
 
-const node = z.looseObject({
+const lsblkNodeSchema = z.looseObject({
   path: z.string(),
   kname: z.string().nullish(),
   name: z.string().nullish(),
@@ -39,7 +39,10 @@ const node = z.looseObject({
   children: z.array(z.unknown()).nullish(),
 });
 
-/** `lsblk --json -b -O`. Decoded leniently before: a DDF member's UUID is no UTF-8 (util-linux prints it raw). */
+/**
+ * Parses `lsblk --json -b -O`. The output must have been decoded leniently, because util-linux prints a DDF member's
+ * UUID as raw bytes that are not valid UTF-8.
+ */
 export function parseLsblk(stdout: string): Result<readonly BlockNode[], AppError> {
   const parsed = parseJson(stdout);
   const top = z.looseObject({ blockdevices: z.array(z.unknown()) }).safeParse(parsed);
@@ -48,7 +51,7 @@ export function parseLsblk(stdout: string): Result<readonly BlockNode[], AppErro
 }
 
 function toNode(raw: unknown): BlockNode | undefined {
-  const parsed = node.safeParse(raw);
+  const parsed = lsblkNodeSchema.safeParse(raw);
   if (!parsed.success) return undefined;
   const { data } = parsed;
   const logical = toNumber(data["log-sec"]) || 512;
@@ -79,17 +82,20 @@ function toNode(raw: unknown): BlockNode | undefined {
   };
 }
 
-const signature = z.looseObject({
+const wipefsSignatureSchema = z.looseObject({
   offset: z.string().nullish(),
   type: z.string(),
   uuid: z.string().nullish(),
   label: z.string().nullish(),
 });
 
-/** `wipefs -J DEVICE`: every signature of that device itself. A blank device gives nothing at all, or an empty list. */
+/**
+ * Parses `wipefs -J DEVICE`, which lists the signatures on that device only. For a blank device it prints nothing or an
+ * empty list.
+ */
 export function parseWipefs(stdout: string): Result<readonly ProbedSignature[], AppError> {
   if (stdout.trim() === "") return ok([]);
-  const parsed = z.looseObject({ signatures: z.array(signature) }).safeParse(parseJson(stdout));
+  const parsed = z.looseObject({ signatures: z.array(wipefsSignatureSchema) }).safeParse(parseJson(stdout));
   if (!parsed.success) return fail("wipefs", "wipefs printed something else than a list of signatures");
   return ok(
     parsed.data.signatures.map(({ offset, type, uuid, label }) => ({
@@ -101,7 +107,10 @@ export function parseWipefs(stdout: string): Result<readonly ProbedSignature[], 
   );
 }
 
-/** `KEY=value` lines: `blkid -p -o export` (which escapes blanks with a backslash) and `udevadm info -q property`. */
+/**
+ * Parses the `KEY=value` lines of `blkid -p -o export` (which escapes spaces with a backslash) and `udevadm info -q
+ * property`.
+ */
 export function parseProperties(stdout: string): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   for (const line of stdout.split("\n")) {
@@ -111,7 +120,7 @@ export function parseProperties(stdout: string): ReadonlyMap<string, string> {
   return values;
 }
 
-/** `blkid -p -o export`: the one content that libblkid decided on, and the partition table. */
+/** Parses `blkid -p -o export`, which reports the single content type that libblkid chose, plus the partition table. */
 export function parseBlkid(stdout: string): readonly ProbedSignature[] {
   const values = parseProperties(stdout);
   const read = (key: string): string | undefined => clean(values.get(key)?.replace(/\\(.)/g, "$1"));
@@ -123,25 +132,31 @@ export function parseBlkid(stdout: string): readonly ProbedSignature[] {
   return found;
 }
 
-/** What the table calls a partition: `blkid -p -o export PARTITION` reads it from the disk, lsblk has it from udev. */
+/**
+ * Parses a partition's UUID and name from `blkid -p -o export PARTITION`. blkid reads them from the disk, whereas lsblk
+ * gets them from udev.
+ */
 export function parsePartitionEntry(stdout: string): PartitionEntry {
   const values = parseProperties(stdout);
   const read = (key: string): string | undefined => clean(values.get(key)?.replace(/\\(.)/g, "$1"));
   return { ...optional("partUuid", read("PART_ENTRY_UUID")), ...optional("partLabel", read("PART_ENTRY_NAME")) };
 }
 
-/** What both tools saw, each thing once; wipefs knows the offset, blkid sees what wipefs does not (and the reverse). */
+/**
+ * Merges the signatures from wipefs and blkid without duplicates. Each tool misses some, and only wipefs reports
+ * offsets.
+ */
 export function mergeSignatures(
   wipefs: readonly ProbedSignature[],
   blkid: readonly ProbedSignature[],
 ): readonly ProbedSignature[] {
   const hasTable = wipefs.some((each) => each.type === "gpt");
   const extra = blkid.filter((each) => !wipefs.some((other) => other.type === each.type));
-  // A protective MBR is part of a GPT and says nothing beside it.
+  // A protective MBR is part of a GPT, so it is not listed separately.
   return [...wipefs.filter((each) => !(hasTable && each.type === "PMBR")), ...extra];
 }
 
-/** Firmware pads identity strings with blanks and NULs. */
+/** Removes the spaces and NULs that firmware pads identity strings with. Returns undefined if nothing is left. */
 export function clean(value: string | number | null | undefined): string | undefined {
   if (value === null || value === undefined) return undefined;
   const bare = String(value).replace(/\0/g, " ").replace(/\s+/g, " ").trim();

@@ -4,7 +4,10 @@ import type { DiskFilesystemStep, DiskWipeStep, StepDevice } from "./model.ts";
 
 export const stepDevice = (disk: Disk): StepDevice => ({ path: disk.path, identity: disk.identity });
 
-/** What is lost stands in the title only: the rest of a step must be the same when it is planned anew half-way. */
+/**
+ * Only the title mentions the data that will be lost. The rest of the step must stay identical if it is planned again
+ * halfway through.
+ */
 export function wipeStep(id: string, disk: Disk): DiskWipeStep {
   const content = describeContent(disk);
   return {
@@ -19,7 +22,7 @@ export function wipeStep(id: string, disk: Disk): DiskWipeStep {
 export interface FilesystemOrder {
   readonly id: string;
   readonly device: StepDevice;
-  /** `disk /dev/sdb (…)`, `array data`. */
+  /** The device as shown to the user, for example `disk /dev/sdb (…)` or `array data`. */
   readonly deviceName: string;
   readonly filesystem: "ext4" | "xfs";
   readonly uuid: string;
@@ -27,15 +30,15 @@ export interface FilesystemOrder {
   readonly disks: readonly DiskIdentity[];
 }
 
-export function filesystemStep(order: FilesystemOrder): DiskFilesystemStep {
+export function filesystemStep(options: FilesystemOrder): DiskFilesystemStep {
   return {
     kind: "disk:filesystem",
-    id: order.id,
-    title: `create ${order.filesystem} filesystem ${order.label} on ${order.deviceName}`,
-    device: order.device,
-    filesystem: order.filesystem,
-    uuid: order.uuid,
-    label: order.label,
-    destroys: order.disks,
+    id: options.id,
+    title: `create ${options.filesystem} filesystem ${options.label} on ${options.deviceName}`,
+    device: options.device,
+    filesystem: options.filesystem,
+    uuid: options.uuid,
+    label: options.label,
+    destroys: options.disks,
   };
 }

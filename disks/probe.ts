@@ -1,4 +1,6 @@
-/** What is on one device node, and whether all of it could be seen. Never writes. */
+/**
+ * Probes the content of a block device and reports whether the probe was complete. Nothing here writes to the device.
+ */
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
@@ -14,11 +16,13 @@ const timeoutMs = 60_000;
 export interface Probed {
   readonly signatures: readonly ProbedSignature[];
   readonly entry: PartitionEntry;
-  /** Why there may be more on it than was seen: then nobody can say that it is blank. */
+  /** The reason why the probe may have missed something. If it is set, the device must not be treated as blank. */
   readonly doubt?: string;
 }
 
-/** For whoever decides by it: what can't be seen whole is an error, never a blank device. */
+/**
+ * Returns the device's signatures for callers that act on them. An incomplete probe is an error, never a blank device.
+ */
 export async function probeSignatures(host: Host, path: string): Promise<Result<readonly ProbedSignature[], AppError>> {
   const { signatures, doubt } = await probeNode(host, path);
   if (doubt === undefined) return ok(signatures);
@@ -27,23 +31,23 @@ export async function probeSignatures(host: Host, path: string): Promise<Result<
   });
 }
 
-/** Every signature of one device node, by two tools, for each misses some. */
+/** Collects every signature on a block device. It runs both wipefs and blkid, because each misses some. */
 export async function probeNode(host: Host, path: string): Promise<Probed> {
-  const unread = await findUnread(host, path);
+  const readError = await findReadError(host, path);
   const [wipefs, blkid] = await Promise.all([
-    host.exec({ argv: ["wipefs", "-J", path], env: libblkidTrace, timeoutMs }).then(traced),
-    host.exec({ argv: ["blkid", "-p", "-o", "export", path], env: libblkidTrace, timeoutMs }).then(traced),
+    host.exec({ argv: ["wipefs", "-J", path], env: libblkidTrace, timeoutMs }).then(extractTraceError),
+    host.exec({ argv: ["blkid", "-p", "-o", "export", path], env: libblkidTrace, timeoutMs }).then(extractTraceError),
   ]);
   const listed = wipefs.exitCode === 0 ? parseWipefs(wipefs.stdout) : undefined;
-  const doubts = [
+  const problems = [
     wipefs.exitCode === 0 ? undefined : `wipefs failed: ${howItEnded(wipefs)}`,
     // 2: nothing found; 8: several things found, which wipefs has listed each.
     [0, 2, 8].includes(blkid.exitCode ?? -1) ? undefined : `blkid failed: ${howItEnded(blkid)}`,
     listed?.ok === false ? listed.error.message : undefined,
-    unread,
+    readError,
     wipefs.unfinished ?? blkid.unfinished,
   ];
-  const doubt = doubts.find((each) => each !== undefined);
+  const doubt = problems.find((each) => each !== undefined);
   return {
     signatures: mergeSignatures(listed?.ok === true ? listed.value : [], parseBlkid(blkid.stdout)),
     entry: parsePartitionEntry(blkid.stdout),
@@ -51,15 +55,18 @@ export async function probeNode(host: Host, path: string): Promise<Probed> {
   };
 }
 
-/** Both tools end their search at a read error, and say no word of it: wipefs exits with 0, blkid as if nothing were there. */
-const traced = (result: ExecResult): ExecResult & { readonly unfinished: string | undefined } => ({
+/**
+ * Both tools silently stop at a read error: wipefs exits with 0, and blkid exits as if the device were blank. Only the
+ * libblkid trace shows the error.
+ */
+const extractTraceError = (result: ExecResult): ExecResult & { readonly unfinished: string | undefined } => ({
   ...result,
   stderr: withoutTrace(result.stderr),
   unfinished: parseUnfinished(result.stderr),
 });
 
-/** Partition tables and superblocks stand in the first and in the last MiB: each byte of both has to be readable. */
-async function findUnread(host: Host, path: string): Promise<string | undefined> {
+/** Checks that the first and last MiB are fully readable, because partition tables and superblocks are stored there. */
+async function findReadError(host: Host, path: string): Promise<string | undefined> {
   const measured = await host.exec({ argv: ["blockdev", "--getsize64", path], timeoutMs });
   const size = Number(measured.stdout.trim());
   if (measured.exitCode !== 0 || !Number.isSafeInteger(size) || size <= 0)
@@ -71,8 +78,8 @@ async function findUnread(host: Host, path: string): Promise<string | undefined>
     const argv = ["dd", `if=${path}`, "of=/dev/null", "bs=1M", "count=1", `skip=${from}`, "iflag=direct,skip_bytes"];
     const read = await host.exec({ argv, timeoutMs });
     if (read.exitCode === 0) continue;
-    const why = /: ([^:\n]+)$/m.exec(read.stderr)?.[1] ?? howItEnded(read);
-    return `its ${where} MiB can't be read: ${read.timedOut ? howItEnded(read) : why}`;
+    const reason = /: ([^:\n]+)$/m.exec(read.stderr)?.[1] ?? howItEnded(read);
+    return `its ${where} MiB can't be read: ${read.timedOut ? howItEnded(read) : reason}`;
   }
   return undefined;
 }

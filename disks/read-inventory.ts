@@ -1,4 +1,6 @@
-/** Reads what disks there are. Never writes: no probe opens a device for writing, no event is triggered. */
+/**
+ * Reads the machine's disk inventory. It is read-only: no probe opens a device for writing or triggers a udev event.
+ */
 import type { AppError } from "../lib/core/app-error.ts";
 import { appError } from "../lib/core/app-error.ts";
 import type { DiskUse, Inventory } from "../lib/core/disk.ts";
@@ -17,16 +19,19 @@ import type { Probed } from "./probe.ts";
 import { howItEnded, probeNode } from "./probe.ts";
 import { libblkidTrace, parseUnfinished } from "./trace.ts";
 
-/** They look at every disk as a matter of course, and let go of it when it is wanted. */
-const bystanders = /^\(?(systemd-udevd?|udev-worker|sd-udev|multipathd|smartd|smartctl|mdadm|blkid|lsblk|wipefs)/;
+/** These programs routinely open every disk and release it when it is needed, so they do not count as users. */
+const ignoredPrograms = /^\(?(systemd-udevd?|udev-worker|sd-udev|multipathd|smartd|smartctl|mdadm|blkid|lsblk|wipefs)/;
 
-/** Devices looked at together: with all at once a box of three hundred disks has a thousand programs started for it. */
-const LANES = 16;
+/**
+ * The number of devices probed in parallel. Without a limit, a machine with 300 disks would start a thousand programs
+ * at once.
+ */
+const PROBE_CONCURRENCY = 16;
 
 const raidMember = /_raid_member$/;
 
 export interface InventoryOptions {
-  /** Tests work on loop devices. */
+  /** The lsblk device types that count as disks. Tests use this to work on loop devices. */
   readonly diskTypes?: readonly string[];
 }
 
@@ -36,7 +41,7 @@ export const readInventory = (
   options: InventoryOptions = {},
 ): Promise<Result<Inventory, AppError>> => readDisks(host, boot, options, contentNodes);
 
-/** Opens no disk, which spares five programs for each disk and partition. */
+/** Reads which disks are in use without opening any of them, which saves five program runs per disk and partition. */
 export const readDiskUse = (
   host: Host,
   boot: BootFacts,
@@ -50,14 +55,15 @@ async function readDisks(
   nodesToProbe: (top: BlockNode) => readonly BlockNode[],
 ): Promise<Result<Inventory, AppError>> {
   const diskTypes = options.diskTypes ?? ["disk"];
-  // Disks that are still being discovered would be missing; without udev there is nothing to wait for.
+  // Wait for udev, or disks that are still being discovered would be missed. A failure is ignored, because without udev
+  // there is nothing to wait for.
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
   const all = await readTree(host);
   if (!all.ok) return all;
   const tree: BlockNode[] = [];
-  for (const node of all.value) if (!(await isNvmeOfPod(host, node))) tree.push(node);
+  for (const node of all.value) if (!(await isNvmePodVolume(host, node))) tree.push(node);
 
-  // Before our own probes open each disk.
+  // Scan for open devices now, before our own probes open every disk.
   const openers = await readOpeners(host);
   const unknown: string[] = [];
   const tops = physicalDisks({ tree, diskTypes });
@@ -68,7 +74,7 @@ async function readDisks(
     mapNodes(known, async ({ path }) => (await readUdev(host, path)) ?? new Map<string, string>()),
     readHolders(host, tree),
     readMappings(host, tree),
-    mediumPaths(host, boot),
+    readBootMediaPaths(host, boot),
   ]);
   const signatures = new Map([...probes].map(([path, each]) => [path, each.signatures] as const));
   const arrays = await readMembers(host, probed, signatures, holders, unknown);
@@ -97,10 +103,11 @@ export async function readTree(host: Pick<Host, "exec">): Promise<Result<readonl
 }
 
 /**
- * To lsblk all NVMe is alike; only the controller says how it is reached. A namespace hangs on its controller, or on a
- * subsystem that lists them (sysfs-nvme). What a Fibre Channel adapter brings is a disk.
+ * Detects an NVMe volume attached over the network. lsblk shows all NVMe devices alike; only the controller reports its
+ * transport. A namespace belongs to its controller, or to a subsystem that lists the controllers (sysfs-nvme). A device
+ * on a Fibre Channel adapter counts as a disk.
  */
-async function isNvmeOfPod({ files }: Host, { kernelName }: BlockNode): Promise<boolean> {
+async function isNvmePodVolume({ files }: Host, { kernelName }: BlockNode): Promise<boolean> {
   if (!kernelName.startsWith("nvme")) return false;
   const device = `/sys/class/block/${kernelName}/device`;
   const names = await files.list(device);
@@ -115,10 +122,10 @@ async function mapNodes<T>(
 ): Promise<ReadonlyMap<string, T>> {
   const found = new Map<string, T>();
   const waiting = nodes.values();
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     for (const node of waiting) found.set(node.path, await read(node));
   };
-  await Promise.all(Array.from({ length: LANES }, lane));
+  await Promise.all(Array.from({ length: PROBE_CONCURRENCY }, worker));
   return found;
 }
 
@@ -133,7 +140,10 @@ async function readUdev(host: Host, path: string): Promise<ReadonlyMap<string, s
   return result.exitCode === 0 ? parseProperties(result.stdout) : undefined;
 }
 
-/** sysfs names whoever claimed a device through the kernel, also what lsblk leaves out because its size is 0. */
+/**
+ * Reads holders from sysfs, which lists every in-kernel user of a device, including those that lsblk omits because
+ * their size is 0.
+ */
 async function readHolders(host: Host, tree: readonly BlockNode[]): Promise<ReadonlyMap<string, readonly string[]>> {
   const holders = new Map<string, readonly string[]>();
   const waiting = [...flatten(tree).keys()];
@@ -160,13 +170,16 @@ async function readMappings(host: Host, tree: readonly BlockNode[]): Promise<Raw
   return mappings;
 }
 
-/** Programs with a block device open, from /proc: holders and mounts do not show a qemu or a ceph-osd on a raw disk. */
+/**
+ * Finds the programs that have a block device open, from /proc. Holders and mounts do not reveal a qemu or ceph-osd on
+ * a raw disk.
+ */
 async function readOpeners(host: Host): Promise<ReadonlyMap<string, readonly string[]>> {
-  const first = await lookForOpeners(host);
+  const first = await scanOpeners(host);
   if (first.size === 0) return first;
-  // Somebody's probe is gone in a moment; who uses the disk is still there.
+  // Scan twice: a passing probe closes the device within moments, while a real user keeps it open.
   await host.clock.sleep(500);
-  const second = await lookForOpeners(host);
+  const second = await scanOpeners(host);
   return new Map(
     [...first]
       .map(([device, programs]) => [device, programs.filter((each) => second.get(device)?.includes(each))] as const)
@@ -174,7 +187,7 @@ async function readOpeners(host: Host): Promise<ReadonlyMap<string, readonly str
   );
 }
 
-async function lookForOpeners(host: Host): Promise<ReadonlyMap<string, readonly string[]>> {
+async function scanOpeners(host: Host): Promise<ReadonlyMap<string, readonly string[]>> {
   const openers = new Map<string, string[]>();
   const listed = await host.files.list("/proc");
   const pids = (listed.ok ? listed.value : []).filter((name) => /^\d+$/.test(name));
@@ -188,17 +201,17 @@ async function lookForOpeners(host: Host): Promise<ReadonlyMap<string, readonly 
       );
       if (devices.size === 0) return;
       const name = await host.files.readText(`/proc/${pid}/comm`);
-      // The process ended while we looked.
+      // The process exited during the scan.
       if (!name.ok) return;
       const program = name.value.trim();
-      if (bystanders.test(program)) return;
+      if (ignoredPrograms.test(program)) return;
       for (const device of devices) openers.set(device, [...(openers.get(device) ?? []), `${program} (pid ${pid})`]);
     }),
   );
   return new Map([...openers].map(([device, programs]) => [device, programs.toSorted()]));
 }
 
-async function mediumPaths(host: Host, boot: BootFacts): Promise<readonly string[]> {
+async function readBootMediaPaths(host: Host, boot: BootFacts): Promise<readonly string[]> {
   if (boot.medium === undefined) return [];
   const real = await host.files.realpath(boot.medium.device);
   return [boot.medium.device, ...(real.ok ? [real.value] : [])];
@@ -217,22 +230,26 @@ async function readMembers(
     const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", node.path] });
     const superblock = examined.exitCode === 0 ? parseExamineExport(examined.stdout) : undefined;
     if (superblock === undefined) {
-      // 1: mdadm knows no such superblock, e.g. a firmware RAID of another maker. Anything else is a failure to read,
-      // and what was not read could be ours; firmware RAID never is, and mdadm dies of some that is broken.
+      // Exit code 1 means that mdadm does not know the superblock format, such as another vendor's firmware RAID. Any
+      // other failure is a read error, and the unread array could be ours. Firmware RAID is never ours, so its errors
+      // are ignored; mdadm crashes on some corrupt firmware metadata.
       const isNative = (signatures.get(node.path) ?? []).some((each) => each.type === "linux_raid_member");
       if (isNative && examined.exitCode !== 1 && examined.exitCode !== 0)
         unknown.push(`${node.path}: mdadm failed: ${howItEnded(examined)}`);
       continue;
     }
     const holder = (holders.get(node.kernelName) ?? []).find((name) => name.startsWith("md"));
-    const inside = await readInside(host, node.path, holder, unknown);
+    const inside = await readArrayFilesystem(host, node.path, holder, unknown);
     members.push({ path: node.path, ...superblock, ...inside });
   }
   return members;
 }
 
-/** The filesystem inside an array: of the running one, else on the member that has its first byte. */
-async function readInside(
+/**
+ * Probes the filesystem inside an array: on the array device if it is running, otherwise on the member that holds its
+ * first byte.
+ */
+async function readArrayFilesystem(
   host: Host,
   path: string,
   holder: string | undefined,
@@ -247,7 +264,8 @@ async function readInside(
   }
   const result = await host.exec({ argv, env: libblkidTrace });
   const unfinished = parseUnfinished(result.stderr);
-  // By what is in it an array is known to be this node's; one that seemed empty would be somebody's to wipe.
+  // The filesystem identifies an array as this node's own. If a read error made it look empty, it could be wiped as a
+  // foreign array.
   if (unfinished !== undefined) unknown.push(`${path}: in its array, ${unfinished}`);
   const [found] = result.exitCode === 0 ? parseBlkid(result.stdout) : [];
   return {
@@ -256,7 +274,7 @@ async function readInside(
   };
 }
 
-/** Whether the wanted mounts are there, and how full they are. */
+/** Reports whether each given mount point is mounted and how full it is. */
 export async function readMounts(host: Host, points: readonly string[]): Promise<readonly MountReport[]> {
   return points.length === 0 ? [] : reportMounts(points, await findMounts(host));
 }

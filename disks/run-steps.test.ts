@@ -10,15 +10,15 @@ import { fakeHost } from "../test/support/fake-host.ts";
 import type { DiskWipeStep } from "./model.ts";
 import { confirmDevices, diskExecutors } from "./run-steps.ts";
 
-const value = <T>(result: Result<T, AppError>): T => {
+const unwrap = <T>(result: Result<T, AppError>): T => {
   if (!result.ok) throw new Error(formatError(result.error));
   return result.value;
 };
 const context = (host: FakeHost): StepContext => ({ host, secrets: new Map(), report: () => {} });
-const programs = (host: FakeHost): string[] =>
+const executedCommands = (host: FakeHost): string[] =>
   host.calls.filter((call) => call.startsWith("exec ")).map((call) => call.slice(5));
 
-const block = (path: string, more: object = {}): object => ({
+const blockNode = (path: string, more: object = {}): object => ({
   path,
   kname: path.replace("/dev/", ""),
   type: "disk",
@@ -36,7 +36,10 @@ describe("disk:wipe", () => {
     destroys: [],
   };
 
-  /** sda1 carries md0, on which vg0-root stands; `point` mounts that. Stopping a holder takes it out of sysfs. */
+  /**
+   * Creates a host where sda1 holds md0, which holds vg0-root, mounted at `point` if given. Stopping a holder removes
+   * it from sysfs.
+   */
   function machine(point: string | null = null): FakeHost {
     const signatures = new Map([
       ["/dev/sda", "gpt"],
@@ -80,15 +83,15 @@ describe("disk:wipe", () => {
         },
         lsblk: (_request, fake) => {
           const isUp = (path: string): boolean => fake.node(`/sys/class/block/${path}`) !== undefined;
-          const mapping = { ...block("/dev/mapper/vg0-root"), kname: "dm-0", type: "lvm", mountpoints: [point] };
-          const array = block("/dev/md0", { type: "raid1", children: isUp("md0/holders/dm-0") ? [mapping] : [] });
-          const part = block("/dev/sda1", {
+          const mapping = { ...blockNode("/dev/mapper/vg0-root"), kname: "dm-0", type: "lvm", mountpoints: [point] };
+          const array = blockNode("/dev/md0", { type: "raid1", children: isUp("md0/holders/dm-0") ? [mapping] : [] });
+          const part = blockNode("/dev/sda1", {
             type: "part",
             partn: 1,
             children: isUp("sda1/holders/md0") ? [array] : [],
           });
           return JSON.stringify({
-            blockdevices: [block("/dev/sda", { serial: "A", children: signatures.has("/dev/sda") ? [part] : [] })],
+            blockdevices: [blockNode("/dev/sda", { serial: "A", children: signatures.has("/dev/sda") ? [part] : [] })],
           });
         },
       },
@@ -96,29 +99,29 @@ describe("disk:wipe", () => {
     return host;
   }
 
-  test("volume, then array, then partition, then disk; each only when nothing stands on it", async () => {
+  test("removes the volume, array, partition and disk signatures from the top down", async () => {
     const host = machine();
     const { "disk:wipe": executor } = diskExecutors;
-    expect(value(await executor.check(step, context(host)))).toBe("todo");
-    value(await executor.run(step, context(host)));
-    expect(programs(host).filter((call) => /^(dmsetup|mdadm|wipefs --lock)/.test(call))).toEqual([
+    expect(unwrap(await executor.check(step, context(host)))).toBe("todo");
+    unwrap(await executor.run(step, context(host)));
+    expect(executedCommands(host).filter((call) => /^(dmsetup|mdadm|wipefs --lock)/.test(call))).toEqual([
       "dmsetup remove --retry vg0-root",
       "mdadm --stop /dev/md0",
       "mdadm --zero-superblock /dev/sda1",
       "wipefs --lock=yes -a /dev/sda1",
       "wipefs --lock=yes -a /dev/sda",
     ]);
-    expect(value(await executor.check(step, context(host)))).toBe("done");
+    expect(unwrap(await executor.check(step, context(host)))).toBe("done");
   });
 
-  test("what is mounted since it was planned is left alone, and so is everything below it", async () => {
+  test("touches nothing if a filesystem was mounted after planning", async () => {
     const host = machine("/mnt/x");
-    const ran = await diskExecutors["disk:wipe"].run(step, context(host));
-    expect(ran).toMatchObject({ ok: false, error: { code: "disk-busy" } });
-    expect(programs(host).filter((call) => /^(dmsetup|mdadm|wipefs --lock)/.test(call))).toEqual([]);
+    const result = await diskExecutors["disk:wipe"].run(step, context(host));
+    expect(result).toMatchObject({ ok: false, error: { code: "disk-busy" } });
+    expect(executedCommands(host).filter((call) => /^(dmsetup|mdadm|wipefs --lock)/.test(call))).toEqual([]);
   });
 
-  test("kernel names have moved: another serial behind the path stops the step before anything", async () => {
+  test("stops before any change if the path now leads to another disk or to none", async () => {
     const host = machine();
     const other = { path: "/dev/sda", identity: { serial: "B", sizeBytes: 1000 } };
     expect(await diskExecutors["disk:wipe"].run({ ...step, device: other }, context(host))).toMatchObject({
@@ -131,7 +134,7 @@ describe("disk:wipe", () => {
       ok: false,
       error: { code: "disk-gone" },
     });
-    expect(programs(host).filter((call) => /^(dmsetup|mdadm|wipefs)/.test(call))).toEqual([]);
+    expect(executedCommands(host).filter((call) => /^(dmsetup|mdadm|wipefs)/.test(call))).toEqual([]);
   });
 });
 
@@ -140,7 +143,7 @@ describe("disk:mount", () => {
   const order = { id: "mount:data", name: "data", uuid, filesystem: "ext4", role: "single" } as const;
   const { "disk:mount": executor } = diskExecutors;
 
-  /** Starting the unit mounts it. */
+  /** Creates a host where starting the unit mounts the filesystem. */
   function machine(point: string, unit: string): FakeHost {
     let mounted: string | undefined;
     return fakeHost({
@@ -156,13 +159,13 @@ describe("disk:mount", () => {
     });
   }
 
-  test("k0s waits for it, it is kept over boots, and a second run changes nothing", async () => {
+  test("persists the mount, makes k0s wait for it, and changes nothing on a second run", async () => {
     const step = mountStep({ ...order, point: "/var/lib/k0s" });
     const host = machine(step.point, step.unit);
-    expect(value(await executor.check(step, context(host)))).toBe("todo");
-    value(await executor.run(step, context(host)));
-    expect(value(await executor.check(step, context(host)))).toBe("done");
-    expect(programs(host)).not.toContain("chattr +i /var/lib/k0s");
+    expect(unwrap(await executor.check(step, context(host)))).toBe("todo");
+    unwrap(await executor.run(step, context(host)));
+    expect(unwrap(await executor.check(step, context(host)))).toBe("done");
+    expect(executedCommands(host)).not.toContain("chattr +i /var/lib/k0s");
     expect(host.paths("/var/lib/corium/etc").map((path) => path.slice("/var/lib/corium/etc".length))).toEqual([
       "/systemd/system/k0scontroller.service.d/50-corium-var-lib-k0s.conf",
       "/systemd/system/local-fs.target.wants/var-lib-k0s.mount",
@@ -170,18 +173,18 @@ describe("disk:mount", () => {
     ]);
     const writes = (): number => host.calls.filter((call) => call.startsWith("files.write")).length;
     const before = writes();
-    value(await executor.run(step, context(host)));
+    unwrap(await executor.run(step, context(host)));
     expect(writes()).toBe(before);
   });
 
-  test("elsewhere the empty point refuses writes while nothing is mounted", async () => {
+  test("makes a mount point outside the k0s directories immutable", async () => {
     const step = mountStep({ ...order, point: "/srv/data" });
     const host = machine(step.point, step.unit);
-    value(await executor.run(step, context(host)));
-    expect(programs(host)).toContain("chattr +i /srv/data");
+    unwrap(await executor.run(step, context(host)));
+    expect(executedCommands(host)).toContain("chattr +i /srv/data");
   });
 
-  test("a point with something in it is refused: the mount would hide it", async () => {
+  test("refuses a non-empty mount point, because the mount would hide its files", async () => {
     const step = mountStep({ ...order, point: "/srv/data" });
     const host = machine(step.point, step.unit);
     host.put("/srv/data/photos", "x");
@@ -189,7 +192,7 @@ describe("disk:mount", () => {
     expect(host.calls.filter((call) => call.startsWith("systemd.start"))).toEqual([]);
   });
 
-  test("something else mounted there is refused; a mount that fails brings its journal along", async () => {
+  test("refuses an occupied mount point, and includes the journal when mounting fails", async () => {
     const step = mountStep({ ...order, point: "/srv/data" });
     const taken = machine(step.point, step.unit);
     taken.programs.set("findmnt", () =>

@@ -1,4 +1,4 @@
-/** Carries out the steps of disks/model.ts. Destroys nothing but what its step names. */
+/** Executes the steps defined in disks/model.ts. A step destroys only what it names. */
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -28,7 +28,7 @@ export const diskExecutors: Executors<DiskStep> = {
   "disk:filesystem": {
     argv: (step) => filesystemArgv(step),
     check: (step, context) => checkFilesystem(step, context),
-    run: (step, context) => makeFilesystem(step, context),
+    run: (step, context) => createFilesystem(step, context),
   },
   "disk:mount": {
     argv: (step) => [
@@ -42,7 +42,10 @@ export const diskExecutors: Executors<DiskStep> = {
   "disk:unmount": unmountExecutor,
 };
 
-/** Whether the disk behind each path still is the one that was decided about; kernel names move when disks come and go. */
+/**
+ * Verifies that each path still leads to the disk that was planned for. Kernel names change when disks are added or
+ * removed.
+ */
 export async function confirmDevices(host: Host, devices: readonly StepDevice[]): Promise<Result<void, AppError>> {
   const wanted = devices.filter((device) => device.identity !== undefined);
   if (wanted.length === 0) return ok(undefined);
@@ -53,11 +56,11 @@ export async function confirmDevices(host: Host, devices: readonly StepDevice[])
     const node = nodes.get(path);
     if (node === undefined || identity === undefined)
       return fail("disk-gone", `${path} is not there any more`, { hint: "connect the disk and try again" });
-    // What stands under a multipath mapping has the serial, the mapping itself has none.
+    // A multipath mapping has no serial number, so use the device below it.
     const below = tree.value.find((top) => top.children.some((child) => child.path === path && child.type === "mpath"));
     const real = below ?? node;
-    const shown = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${real.path}`] });
-    const udev = new Map(shown.exitCode === 0 ? [[real.path, parseProperties(shown.stdout)]] : []);
+    const udevInfo = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${real.path}`] });
+    const udev = new Map(udevInfo.exitCode === 0 ? [[real.path, parseProperties(udevInfo.stdout)]] : []);
     const found = identityOf(real, { udev });
     if (!sameDisk(found, identity))
       return fail("disk-changed", `${path} is another disk now: ${describeIdentity(found)}`, {
@@ -68,18 +71,18 @@ export async function confirmDevices(host: Host, devices: readonly StepDevice[])
   return ok(undefined);
 }
 
-async function nodeOf(host: Host, path: string): Promise<Result<BlockNode, AppError>> {
+async function readBlockNode(host: Host, path: string): Promise<Result<BlockNode, AppError>> {
   const tree = await readTree(host);
   if (!tree.ok) return tree;
   const node = [...flatten(tree.value).values()].find((each) => each.path === path);
   return node === undefined ? fail("disk-gone", `${path} is not there any more`) : ok(node);
 }
 
-/** Blank: no partitions, nothing above it, and neither tool finds a signature. */
+/** A disk is blank if it has no partitions and no holders, and neither wipefs nor blkid finds a signature. */
 async function checkBlank(step: DiskWipeStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
-  const node = await nodeOf(host, step.device.path);
+  const node = await readBlockNode(host, step.device.path);
   if (!node.ok) return node;
-  const holders = await holdersOf(host, node.value.kernelName);
+  const holders = await listHolders(host, node.value.kernelName);
   if (contentNodes(node.value).length > 1 || holders.length > 0) return ok("todo");
   const found = await probeSignatures(host, step.device.path);
   if (!found.ok) return found;
@@ -90,19 +93,20 @@ async function wipe(step: DiskWipeStep, { host, report }: StepContext): Promise<
   const { path } = step.device;
   const confirmed = await confirmDevices(host, [step.device]);
   if (!confirmed.ok) return confirmed;
-  const node = await nodeOf(host, path);
+  const node = await readBlockNode(host, path);
   if (!node.ok) return node;
   const content = contentNodes(node.value);
   for (const each of content) {
-    const freed = await takeDown(host, each.kernelName, report);
+    const freed = await stopHolders(host, each.kernelName, report);
     if (!freed.ok) return freed;
   }
-  // Partitions first: once the table is gone, what they held can't be found any more, but comes back with a like table.
+  // Wipe the partitions first. Once the table is gone their signatures cannot be reached, but they would reappear under
+  // a similar table.
   for (const each of content.toReversed()) {
     const blank = await wipeNode(host, each.path, report);
     if (!blank.ok) return blank;
   }
-  await run(host, syncArgv(path));
+  await runTool(host, syncArgv(path));
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
   return ok(undefined);
 }
@@ -110,7 +114,8 @@ async function wipe(step: DiskWipeStep, { host, report }: StepContext): Promise<
 async function wipeNode(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
   const found = await probeSignatures(host, path);
   if (!found.ok) return found;
-  // wipefs breaks the magic only; this clears the whole superblock. It says no where there is none for it (DDF).
+  // wipefs only erases the magic bytes, whereas mdadm clears the whole superblock. The result is ignored because mdadm
+  // fails on formats it cannot clear (DDF).
   if (found.value.some((each) => each.type.endsWith("_raid_member")))
     await host.exec({ argv: ["mdadm", "--zero-superblock", path] });
   const attempts = 15;
@@ -122,77 +127,80 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
       return fail("wipe-failed", `wipefs on ${path} failed: ${howItEnded(wiped)}`, {
         hint: isBusy ? "something still uses the disk; it was left as it is" : "see the message of wipefs",
       });
-    // A probe in the background lets go in a moment; whoever really uses the disk does not.
+    // Retry, because a background probe releases the disk within moments. A real user does not.
     report(`waiting for ${path} to be free`);
     await host.clock.sleep(1_000);
   }
 }
 
-async function holdersOf(host: Host, kernelName: string): Promise<readonly string[]> {
+async function listHolders(host: Host, kernelName: string): Promise<readonly string[]> {
   const listed = await host.files.list(`/sys/class/block/${kernelName}/holders`);
   return listed.ok ? listed.value : [];
 }
 
-/** Stops what stands on a device, the topmost first. What is mounted or swapped on is never stopped. */
-async function takeDown(
+/** Stops the arrays and mappings on a device from the top down. It never stops one that is mounted or used as swap. */
+async function stopHolders(
   host: Host,
   kernelName: string,
   report: StepContext["report"],
 ): Promise<Result<void, AppError>> {
-  for (const holder of await holdersOf(host, kernelName)) {
+  for (const holder of await listHolders(host, kernelName)) {
     const tree = await readTree(host);
     if (!tree.ok) return tree;
     const node = flatten(tree.value).get(holder);
-    const busy = node === undefined ? undefined : mountedOn(node);
+    const busy = node === undefined ? undefined : findMountPoint(node);
     if (busy !== undefined)
       return fail("disk-busy", `/dev/${kernelName} is in use: ${holder} is mounted at ${busy}`, {
         hint: "free it first",
       });
     for (const name of [holder, ...(node?.children ?? []).map((child) => child.kernelName)]) {
-      const above = await takeDown(host, name, report);
+      const above = await stopHolders(host, name, report);
       if (!above.ok) return above;
     }
-    const stopped = await stop(host, holder, report);
+    const stopped = await stopHolder(host, holder, report);
     if (!stopped.ok) return stopped;
   }
   return ok(undefined);
 }
 
-function mountedOn(node: BlockNode): string | undefined {
-  return node.mountPoints[0] ?? node.children.map(mountedOn).find((point) => point !== undefined);
+function findMountPoint(node: BlockNode): string | undefined {
+  return node.mountPoints[0] ?? node.children.map(findMountPoint).find((point) => point !== undefined);
 }
 
-async function stop(host: Host, holder: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  // A holder below two members is gone when the second is looked at.
-  if (!(await isThere(host, `/sys/class/block/${holder}`))) return ok(undefined);
+async function stopHolder(host: Host, holder: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
+  // A holder that spans two members is already gone when the second member is processed.
+  if (!(await pathExists(host, `/sys/class/block/${holder}`))) return ok(undefined);
   if (holder.startsWith("md")) {
     report(`stopping array ${holder}`);
-    return run(host, ["mdadm", "--stop", `/dev/${holder}`]);
+    return runTool(host, ["mdadm", "--stop", `/dev/${holder}`]);
   }
   if (holder.startsWith("dm-")) {
     const name = await host.files.readText(`/sys/class/block/${holder}/dm/name`);
     if (!name.ok) return name;
     report(`removing mapping ${name.value.trim()}`);
-    // Straight from the kernel: LVM's own tools would need the volume group to be complete.
-    return run(host, ["dmsetup", "remove", "--retry", name.value.trim()]);
+    // Use dmsetup directly, because the LVM tools would need the complete volume group.
+    return runTool(host, ["dmsetup", "remove", "--retry", name.value.trim()]);
   }
   return fail("held", `${holder} holds the disk and is not taken down from here`, { hint: "take it down by hand" });
 }
 
-async function isThere(host: Host, path: string): Promise<boolean> {
+async function pathExists(host: Host, path: string): Promise<boolean> {
   const stat = await host.files.stat(path);
   return stat.ok && stat.value !== null;
 }
 
-async function run(host: Host, argv: readonly string[], timeoutMs = 120_000): Promise<Result<void, AppError>> {
+async function runTool(host: Host, argv: readonly string[], timeoutMs = 120_000): Promise<Result<void, AppError>> {
   const result = await host.exec({ argv, timeoutMs });
   if (result.exitCode === 0) return ok(undefined);
   return fail("tool-failed", `${argv[0]} on ${argv.at(-1)} failed: ${howItEnded(result)}`);
 }
 
-/** Done is a filesystem with both the UUID chosen and the label that is set last: without it mkfs may not have ended. */
+/**
+ * The step is done only if the filesystem has both the planned UUID and the label. The label is set last, so without it
+ * mkfs may not have finished.
+ */
 async function checkFilesystem(step: DiskFilesystemStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
-  if (!(await isThere(host, step.device.path))) return ok("todo");
+  if (!(await pathExists(host, step.device.path))) return ok("todo");
   const found = await probeSignatures(host, step.device.path);
   if (!found.ok) return found;
   const isDone =
@@ -203,26 +211,26 @@ async function checkFilesystem(step: DiskFilesystemStep, { host }: StepContext):
   return ok(isDone ? "done" : "todo");
 }
 
-async function makeFilesystem(
+async function createFilesystem(
   step: DiskFilesystemStep,
   { host, report }: StepContext,
 ): Promise<Result<void, AppError>> {
   const { path } = step.device;
-  const there = await waitFor(host, path, report);
-  if (!there.ok) return there;
+  const appeared = await waitForDevice(host, path, report);
+  if (!appeared.ok) return appeared;
   const confirmed = await confirmDevices(host, [step.device]);
   if (!confirmed.ok) return confirmed;
   for (const argv of [mkfsArgv(step), syncArgv(path), labelArgv(step), syncArgv(path)]) {
-    const done = await run(host, argv, mkfsTimeoutMs);
+    const done = await runTool(host, argv, mkfsTimeoutMs);
     if (!done.ok) return done;
   }
   return ok(undefined);
 }
 
-async function waitFor(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  const until = host.clock.monotonicMs() + appearTimeoutMs;
-  while (!(await isThere(host, path))) {
-    if (host.clock.monotonicMs() > until)
+async function waitForDevice(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
+  const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
+  while (!(await pathExists(host, path))) {
+    if (host.clock.monotonicMs() > deadlineMs)
       return fail("device-absent", `${path} did not appear within ${appearTimeoutMs / 1000} s`);
     report(`waiting for ${path} to appear`);
     await host.clock.sleep(500);
@@ -236,26 +244,26 @@ async function checkMount(step: DiskMountStep, { host }: StepContext): Promise<R
   const link = await host.files.stat(step.wantsLink, { noFollow: true });
   if (!link.ok) return link;
   if (link.value === null) return ok("todo");
-  return ok((await mountedHere(host, step)) === "ours" ? "done" : "todo");
+  return ok((await identifyMount(host, step)) === "ours" ? "done" : "todo");
 }
 
-async function mountedHere(host: Host, step: DiskMountStep): Promise<"ours" | "other" | "nothing"> {
+async function identifyMount(host: Host, step: DiskMountStep): Promise<"ours" | "other" | "nothing"> {
   const found = (await findMounts(host)).find((each) => each.point === step.point);
   if (found === undefined) return "nothing";
   if (found.uuid === step.uuid) return "ours";
-  // findmnt knows UUIDs from udev; where it has none the link decides.
+  // findmnt gets UUIDs from udev and may have none, so fall back to the by-uuid link.
   const real = await host.files.realpath(`/dev/disk/by-uuid/${step.uuid}`);
   return real.ok && real.value === found.source ? "ours" : "other";
 }
 
 async function mount(step: DiskMountStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  const mounted = await mountedHere(host, step);
+  const mounted = await identifyMount(host, step);
   if (mounted === "other")
     return fail("point-taken", `something else is mounted at ${step.point}`, { hint: "free the mount point" });
   const written = await writeUnwritten(host, step.files);
   if (!written.ok) return written;
   if (mounted === "nothing") {
-    const ready = await preparePoint(step, host, report);
+    const ready = await prepareMountPoint(step, host, report);
     if (!ready.ok) return ready;
   }
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
@@ -270,24 +278,27 @@ async function mount(step: DiskMountStep, { host, report }: StepContext): Promis
       details: tail.ok ? tail.value : [],
     });
   }
-  // Not systemctl: it makes the link first, and a process that dies before keeping it leaves one that looks done here
-  // and is gone at the next boot.
+  // Create the symlink directly instead of with systemctl. systemctl links before the link is persisted, so a crash in
+  // between would leave a link that looks done here but is gone at the next boot.
   return host.files.symlink(unitPath(step), step.wantsLink);
 }
 
 const unitPath = (step: DiskMountStep): string =>
   step.files.find(({ path }) => path.endsWith(`/${step.unit}`))?.path ?? "";
 
-/** Nothing may be hidden by the mount; and where k0s does not wait for it, nothing may land beneath it. */
-async function preparePoint(
+/**
+ * Prepares the mount point. It must be empty so that the mount hides nothing. If k0s does not wait for the mount, the
+ * directory is made immutable so that nothing is written beneath it.
+ */
+async function prepareMountPoint(
   step: DiskMountStep,
   host: Host,
   report: StepContext["report"],
 ): Promise<Result<void, AppError>> {
   const listed = await host.files.list(step.point);
   if (!listed.ok) {
-    const made = await host.files.mkdir(step.point, { mode: 0o755 });
-    if (!made.ok) return made;
+    const created = await host.files.mkdir(step.point, { mode: 0o755 });
+    if (!created.ok) return created;
   } else if (listed.value.length > 0) {
     return fail("point-not-empty", `${step.point} is not empty, and the mount would hide what is in it`, {
       details: listed.value.slice(0, 5).map((name) => `${step.point}/${name}`),
@@ -296,7 +307,7 @@ async function preparePoint(
   }
   if (!step.isPointImmutable) return ok(undefined);
   const result = await host.exec({ argv: ["chattr", "+i", step.point] });
-  // Not every filesystem has the flag; the mount is none the worse.
+  // Not every filesystem supports the immutable flag, and the mount works without it.
   if (result.exitCode !== 0) report(`${step.point} could not be made immutable: ${howItEnded(result)}`);
   return ok(undefined);
 }

@@ -18,7 +18,7 @@ describe("resolveDevice", () => {
       expect(select(ref, "blank-pair")).toBe("/dev/vdb");
   });
 
-  test("a loose selector that matches a second disk takes neither and lists both", () => {
+  test("selects nothing and lists the disks when a selector matches two", () => {
     const text = select({ bus: "nvme" }, "ssd-and-nvme");
     expect(text).toStartWith("2 disks match {bus: nvme}, it must be exactly one\n");
     expect(text).toContain("/dev/nvme0n1 (no model, serial NVME, 931.3 GiB), 1000000000000 bytes: matches");
@@ -26,7 +26,7 @@ describe("resolveDevice", () => {
     expect(select({ type: "ssd" }, "ssd-and-nvme")).toBe("/dev/sdb");
   });
 
-  test("a size copied from where a disk is shown did not select that disk", () => {
+  test("selects a disk by the size that Corium prints for it", () => {
     const [disk] = machine("blank-pair").disks.filter(({ identity }) => identity.serial === "A");
     if (disk === undefined) throw new Error("no disk");
     const find = (sizeBytes: number, ref: DeviceRef) => {
@@ -40,13 +40,13 @@ describe("resolveDevice", () => {
         expect(find(sectors * 512, { minSize: size, maxSize: size })).toBe(true);
       }),
     );
-    // What somebody wrote by himself is exact, as ever.
+    // Any other size is compared exactly.
     expect(find(500_107_862_016, { maxSize: "500GB" })).toBe(false);
     expect(find(2_000_398_934_016, { maxSize: "1.8TiB" })).toBe(false);
     expect(find(500_107_862_016, { minSize: "466GiB" })).toBe(false);
   });
 
-  test("nothing matches, so every disk is listed with the predicate that failed", () => {
+  test("lists every disk with its failed conditions when nothing matches", () => {
     const text = select({ model: "*EVO*", minSize: "1GB" }, "blank-pair");
     expect(text).toStartWith("no disk matches {model: *EVO*, minSize: 1GB}\n");
     expect(text).toContain(
@@ -55,12 +55,12 @@ describe("resolveDevice", () => {
     expect(text).toContain("/dev/vda");
   });
 
-  test("the boot medium is never chosen, not even by name", () => {
+  test("never selects the boot media, even by path", () => {
     expect(select({ minSize: "16GB" }, "boot-medium")).toBe("/dev/sdb");
     expect(select("/dev/sda", "boot-medium")).toContain("the medium that this system booted from");
   });
 
-  test("a removable disk is taken only when it is named", () => {
+  test("selects a removable disk only when it is named explicitly", () => {
     expect(select({ maxSize: "1GB" }, "ssd-and-nvme")).toContain("removable, and not named by path, serial or wwn");
     expect(select({ serial: "STICK" }, "ssd-and-nvme")).toBe("/dev/sda");
     expect(select("/dev/sda", "ssd-and-nvme")).toBe("/dev/sda");
@@ -70,13 +70,13 @@ describe("resolveDevice", () => {
     expect(select("/dev/vda", "blank-pair")).toContain("the disk under the running system");
   });
 
-  test("a serial seen twice selects nothing, and neither of the twins can be named", () => {
+  test("refuses disks that share a serial number, even by path", () => {
     expect(select({ serial: "0123456789" }, "twins")).toContain("so it selects nothing");
     expect(select("/dev/vdb", "twins")).toContain("can't be told apart from /dev/vdc");
     expect(select({ serial: "C" }, "twins")).toBe("/dev/vdd");
   });
 
-  test("a serial selector where no disk shows one says so", () => {
+  test("gives a hint when the selector has a serial number but no disk reports one", () => {
     const inventory = machine("blank-pair");
     const disks = inventory.disks.map((disk) => ({
       ...disk,
@@ -86,7 +86,7 @@ describe("resolveDevice", () => {
     expect(found.ok ? "" : found.error.hint).toContain("no disk here shows a serial");
   });
 
-  test("wwn in any of its spellings; blanks and underscores in a model are one", () => {
+  test("accepts every WWN spelling, and treats spaces and underscores in a model as equal", () => {
     const inventory = machine("blank-pair");
     const disks = inventory.disks.map((disk, at) =>
       at === 1 ? { ...disk, identity: { ...disk.identity, wwn: "0x5000C500A1B2", model: "Samsung SSD  870" } } : disk,
@@ -96,7 +96,7 @@ describe("resolveDevice", () => {
   });
 });
 
-test("a model of many asterisks kept the node from booting for hours", () => {
+test("matches a model pattern with many asterisks without hanging", () => {
   const inventory = machine("blank-pair");
   const blank = inventory.disks.filter((disk) => !disk.isSystemDisk && !disk.isBootMedium);
   const disks = blank.slice(0, 1).map((disk) => ({

@@ -1,6 +1,6 @@
 /**
- * What libblkid tells of its own search when it is asked to. It is the only place where a search that a read error ended
- * differs from one that found nothing.
+ * The environment that turns on libblkid's probe trace. Only the trace distinguishes a probe that stopped at a read
+ * error from one that found nothing.
  */
 export const libblkidTrace = { LIBBLKID_DEBUG: "lowprobe" } as const;
 
@@ -12,7 +12,10 @@ export const withoutTrace = (stderr: string): string =>
     .filter((line) => !TRACE_LINE.test(line))
     .join("\n");
 
-/** `failed=1` is how each search ends that finds nothing more; a negative number is an error. */
+/**
+ * Returns a message if the trace shows that a probe was aborted. `failed=1` is the normal end of a probe that finds
+ * nothing more; a negative number is an error.
+ */
 export function parseUnfinished(stderr: string): string | undefined {
   if (!/^\d+: libblkid: .*\(failed=-\d+\)/m.test(stderr)) return undefined;
   const reason = /^\d+: libblkid: .*\bread failed: (.+)$/m.exec(stderr)?.[1]?.trim();

@@ -1,4 +1,4 @@
-/** Takes away a mount that an earlier document had. */
+/** Removes a mount that an earlier document created. */
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -37,9 +37,9 @@ async function unmount(
         hint: "something uses it: restart the machine, and it goes on by itself",
       });
   }
-  // Where nothing is mounted any more, nobody has to be kept from writing.
+  // Nothing will be mounted here again, so the directory no longer needs to be immutable.
   await host.exec({ argv: ["chattr", "-i", point] });
-  // The unit goes last: by it the rest is found again after a power cut.
+  // Remove the unit last, because after a power loss it is how the remaining files are found.
   for (const path of [...files, unitPath]) {
     const removed = await host.files.remove(path);
     if (!removed.ok) return removed;

@@ -1,4 +1,4 @@
-/** Filesystems that are mounted for a moment only. */
+/** The parent directory of temporary mounts. */
 import type { AppError } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
@@ -7,7 +7,10 @@ import { minuteMs, outcomeOf, tool } from "./tool.ts";
 export const mountRoot = "/run/corium/install";
 const UNMOUNT_ATTEMPTS = 15;
 
-/** Unmounted whatever happens in between; a mount that an earlier try left behind goes first. */
+/**
+ * Mounts a device, runs `work` and unmounts the device whether or not `work` succeeds. A mount left by an earlier
+ * attempt is removed first.
+ */
 export async function withMount<T>(
   host: Host,
   device: string,
@@ -16,8 +19,8 @@ export async function withMount<T>(
   work: (root: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const root = `${mountRoot}/${device.slice(device.lastIndexOf("/") + 1)}`;
-  const folder = await tool(host, ["mkdir", "-p", root]);
-  if (!folder.ok) return folder;
+  const created = await tool(host, ["mkdir", "-p", root]);
+  if (!created.ok) return created;
   await host.exec({ argv: ["umount", "--quiet", root] });
   const mounted = await tool(host, ["mount", "-t", type, "-o", access, device, root]);
   if (!mounted.ok) return mounted;
@@ -30,13 +33,13 @@ export async function withMount<T>(
 }
 
 /**
- * A program that just ended may still have a file open, and whoever asks how full the file systems are holds each of them:
- * they let go in a moment.
+ * Unmounts a filesystem and retries while it is busy. A program that just exited may still have a file open, and a disk
+ * usage query briefly holds every filesystem.
  */
 export async function unmount(host: Host, point: string, timeoutMs: number): Promise<ExecResult> {
   for (let attempt = 1; ; attempt += 1) {
-    const ran = await host.exec({ argv: ["umount", point], timeoutMs });
-    if (ran.exitCode === 0 || attempt === UNMOUNT_ATTEMPTS || !/busy/i.test(ran.stderr)) return ran;
+    const result = await host.exec({ argv: ["umount", point], timeoutMs });
+    if (result.exitCode === 0 || attempt === UNMOUNT_ATTEMPTS || !/busy/i.test(result.stderr)) return result;
     await host.clock.sleep(1_000);
   }
 }

@@ -1,7 +1,7 @@
 /**
- * `bun iso/build.ts`: Debian packages, our tree, `corium` and k0s → ISO, PXE files and upgrade bundle in out/.
- * Every stage is cached by the hash of what goes into it, so that a change of the program alone remakes only the
- * squashfs and what lies around it.
+ * `bun iso/build.ts` builds the ISO, the PXE files and the upgrade bundle in out/ from Debian packages, our file tree,
+ * `corium` and k0s. Every stage is cached by a hash of its inputs, so a change to the program alone rebuilds only the
+ * squashfs and the artifacts that contain it.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -43,22 +43,28 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --out FOLDER                  default: out
 `;
 
-/** The oldest release that may be upgraded to this one. Raised by a release that can't open all that an older one left. */
+/**
+ * The oldest release that can be upgraded to this one. Raise it when a release can no longer read all the state that an
+ * older one wrote.
+ */
 const MIN_FROM = "0.1.0-dev";
 
 const repository = join(import.meta.dir, "..");
 
 export function buildTime(): number {
-  const given = process.env["SOURCE_DATE_EPOCH"];
-  if (given !== undefined && /^\d+$/.test(given)) return Number(given);
-  // The day of the last commit: stable while one works, and a floor for the clock of the node.
+  const override = process.env["SOURCE_DATE_EPOCH"];
+  if (override !== undefined && /^\d+$/.test(override)) return Number(override);
+  // Use the day of the last commit. It stays stable during development and gives the node's clock a lower bound.
   const git = Bun.spawnSync(["git", "log", "-1", "--format=%ct"], { cwd: repository });
   const seconds = Number(git.stdout.toString().trim());
   const day = 86_400;
   return git.exitCode === 0 && seconds > 0 ? Math.floor(seconds / day) * day : 1_780_000_000;
 }
 
-/** The archive moves on: development says so and goes on, a release does not. */
+/**
+ * Compares the installed packages with iso/packages.lock. The Debian archive keeps changing, so a difference is a
+ * warning in a development build and an error in a release.
+ */
 function checkLock(listing: string, options: { readonly isRelease: boolean; readonly isUpdate: boolean }): void {
   const path = join(repository, "iso/packages.lock");
   const built = lockLines(readFileSync(listing, "utf8"));
@@ -75,15 +81,18 @@ function checkLock(listing: string, options: { readonly isRelease: boolean; read
   say(`warning: ${drift.length} packages differ from iso/packages.lock: ${shown.slice(0, 3).join("; ")}`);
 }
 
-/** Two builds at once each have one, named by their process; what builds that died left is removed. */
-function ownFolder(parent: string): string {
+/**
+ * Creates a work directory named after this process ID, so that builds can run concurrently. Directories left by dead
+ * builds are removed.
+ */
+function createWorkDirectory(parent: string): string {
   mkdirSync(parent, { recursive: true });
   for (const name of readdirSync(parent))
     if (!existsSync(`/proc/${name}`)) rmSync(join(parent, name), { recursive: true, force: true });
-  const folder = join(parent, String(process.pid));
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder);
-  return folder;
+  const directory = join(parent, String(process.pid));
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory);
+  return directory;
 }
 
 async function build(): Promise<void> {
@@ -125,7 +134,7 @@ async function build(): Promise<void> {
   }
   if (values.config !== undefined && !existsSync(values.config))
     throw new BuildError(`--config ${values.config}: no such file`);
-  // GRUB and iPXE read them as scripts.
+  // GRUB and iPXE interpret the arguments as script, so only safe characters are allowed.
   if (values.args !== undefined && !/^[\w =.,:/@%+[\]-]+$/.test(values.args))
     throw new BuildError(
       "--args: letters, digits, spaces and = . , : / @ % + - _ [ ] only: boot loaders read it as script",
@@ -133,9 +142,10 @@ async function build(): Promise<void> {
 
   const out = resolve(values.out);
   const cache = join(repository, "out/cache");
-  const work = ownFolder(join(repository, "out/work"));
+  const work = createWorkDirectory(join(repository, "out/work"));
   const epoch = buildTime();
-  // mksquashfs refuses it beside its own options for times; the tools that need it are given it one by one.
+  // mksquashfs rejects this variable when its own time options are used, so it is passed only to the tools that need
+  // it.
   delete process.env["SOURCE_DATE_EPOCH"];
   const version = values.version ?? (await versionOf(isRelease));
   const { signer, keyring } = getSigning({
@@ -205,14 +215,14 @@ async function build(): Promise<void> {
   const iso = join(out, `corium-${version}-amd64.iso`);
   makeIso(boot, image, iso, media);
   if (k0s.name === "sim" || k0s.name === "none") {
-    const complaints = sizeComplaints({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
-    if (complaints.length > 0) throw new BuildError(complaints.join("\n"));
+    const problems = sizeComplaints({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
+    if (problems.length > 0) throw new BuildError(problems.join("\n"));
   }
   makePxe(boot, image, join(out, "pxe"), media);
   const bundle = iso.replace(/iso$/, "raucb");
   if (signer !== undefined) makeBundle(boot, image, bundle, { cache, work, epoch, release, signer });
   const { file, rootHash, hashOffsetBytes, sha256 } = image;
-  const facts = {
+  const imageInfo = {
     version,
     rootHash,
     hashOffsetBytes,
@@ -220,7 +230,7 @@ async function build(): Promise<void> {
     rootBytes: Bun.file(file).size,
     bootFiles: linkBootFiles(boot, join(out, "boot")),
   };
-  await Bun.write(join(out, "image.json"), `${JSON.stringify(facts, null, 2)}\n`);
+  await Bun.write(join(out, "image.json"), `${JSON.stringify(imageInfo, null, 2)}\n`);
   run(["rm", "-rf", work]);
   const mebibytes = (path: string): string => `${(Bun.file(path).size / 1024 / 1024).toFixed(0)} MiB`;
   say(

@@ -1,11 +1,17 @@
-/** `bun iso/compile.ts [--outfile FILE] [--version VERSION]`: main.ts → one binary, out/corium; `cctl` is its other name. */
+/**
+ * `bun iso/compile.ts [--outfile FILE] [--version VERSION]` compiles main.ts into one binary, out/corium, with `cctl`
+ * as a symlink to it.
+ */
 import { mkdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { BuildError, run } from "./build/run.ts";
 
 const repository = join(import.meta.dir, "..");
 
-/** Not stripped on purpose: the program lies behind the ELF image, and strip would cut it off. */
+/**
+ * Compiles an entry point into a standalone binary. The binary must not be stripped: the program is appended to the ELF
+ * image, and strip would remove it.
+ */
 export function compile(entry: string, outfile: string, version: string, flags: readonly string[] = []): void {
   mkdirSync(dirname(outfile), { recursive: true });
   const partial = `${outfile}.partial`;
@@ -17,9 +23,9 @@ export function compile(entry: string, outfile: string, version: string, flags: 
       "--bytecode",
       "--format=esm",
       "--minify-syntax",
-      // A command then reads only the part of the program that it imports.
+      // With code splitting, a command loads only the parts of the program that it imports.
       "--splitting",
-      // Or the binary would obey .env and bunfig.toml of the folder it is started in.
+      // Without these flags, the binary would load .env and bunfig.toml from its working directory.
       "--no-compile-autoload-dotenv",
       "--no-compile-autoload-bunfig",
       "--define",

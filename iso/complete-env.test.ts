@@ -13,7 +13,7 @@ const facts = {
   partUuids: { esp: "e", boot: "b", root: "r", state: "s", data: "d" },
 } as const;
 
-/** `dd` writes its stdin over the file as it lies. */
+/** Creates a fake host whose `dd` overwrites the boot environment file with its stdin. */
 function node(env: Uint8Array | undefined): FakeHost {
   const host = fakeHost({
     programs: {
@@ -29,10 +29,10 @@ function node(env: Uint8Array | undefined): FakeHost {
   return host;
 }
 
-describe("power lost in the last act of an installation leaves a node that can never change its slot", () => {
+describe("repairs the boot environment after a power loss in the last step of an installation", () => {
   test.each([
-    ["there was no environment yet", undefined],
-    ["its name was durable before its size", new Uint8Array()],
+    ["creates a missing environment", undefined],
+    ["rewrites an empty environment file", new Uint8Array()],
   ])("%s", async (_, env) => {
     const host = node(env);
     expect(await completeEnv(host, facts)).toEqual({ ok: true, value: undefined });
@@ -42,7 +42,7 @@ describe("power lost in the last act of an installation leaves a node that can n
     });
   });
 
-  test("one that can be read stays as it is", async () => {
+  test("leaves a readable environment unchanged", async () => {
     const env = encodeBootEnv({ ...newBootEnv(installation), generation: 100_000_007 });
     const host = node(env);
     expect((await completeEnv(host, facts)).ok).toBe(true);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { BIOS_MODULES, installedGrubConfig, ipxeScript, mediumEarlyConfig, mediumGrubConfig } from "./grub.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
@@ -18,19 +18,19 @@ const scripts = {
 describe("GRUB configuration", () => {
   const checker = Bun.which("grub-script-check");
   for (const [name, text] of Object.entries(scripts)) {
-    test.skipIf(checker === null)(`${name}: grub-script-check takes it`, () => {
-      const folder = mkdtempSync(join(tmpdir(), "grub-"));
+    test.skipIf(checker === null)(`${name}: passes grub-script-check`, () => {
+      const directory = mkdtempSync(join(tmpdir(), "grub-"));
       try {
-        writeFileSync(join(folder, "grub.cfg"), text);
-        const checked = Bun.spawnSync([checker ?? "", join(folder, "grub.cfg")]);
+        writeFileSync(join(directory, "grub.cfg"), text);
+        const checked = Bun.spawnSync([checker ?? "", join(directory, "grub.cfg")]);
         expect(checked.stderr.toString()).toBe("");
         expect(checked.exitCode).toBe(0);
       } finally {
-        rmSync(folder, { recursive: true, force: true });
+        rmSync(directory, { recursive: true, force: true });
       }
     });
 
-    test(`${name}: nothing that GRUB script or Debian's signed GRUB does not have`, () => {
+    test(`${name}: uses no syntax or command that Debian's signed GRUB lacks`, () => {
       expect(text).not.toMatch(/\$\{[^}]*:-/);
       expect(text).not.toMatch(/^\s*(insmod|eval|read|hashsum)\b/m);
     });
@@ -70,7 +70,7 @@ describe("GRUB configuration", () => {
     }
   });
 
-  test("the rescue menu has an entry on disk and on the medium, and no other entry starts it", () => {
+  test("both disk and boot media have exactly one entry that starts the rescue menu", () => {
     for (const text of [scripts.installed, scripts.medium]) {
       const entries = text.split(/^(?=\s*menuentry )/m).slice(1);
       const rescuing = entries.filter((entry) => entry.includes("systemd.unit=corium-rescue.target"));
@@ -83,7 +83,7 @@ describe("GRUB configuration", () => {
     }
   });
 
-  test("a medium that is to renew a disk does not prefer it", () => {
+  test("boot media defaults to the live system when asked to renew a disk", () => {
     const [choice = ""] = scripts.medium.split("function start_live");
     expect(choice.match(/^.*set default=.*$/gm)?.at(-1)).toBe(
       String.raw`if regexp 'corium\.renew' "$args"; then set default=live; fi`,
@@ -95,7 +95,7 @@ describe("GRUB configuration", () => {
     expect(scripts.installed.indexOf("timeout_style=hidden")).toBeLessThan(scripts.installed.indexOf("menuentry"));
   });
 
-  test("every kernel is told how to end a panic, and takes nothing from firmware tables", () => {
+  test("every kernel reboots after a panic and ignores credentials in firmware tables", () => {
     for (const text of [
       scripts.installed,
       scripts.medium,
@@ -104,14 +104,15 @@ describe("GRUB configuration", () => {
       expect(text).toContain("panic=10");
       expect(text).toContain("systemd.import_credentials=no");
       expect(text).toContain("raid=noautodetect");
-      // Power lost while the last name of the table is written: without it the kernel finds no partition at all.
+      // Without `gpt`, a power loss while the last partition name is written would leave the kernel with no partitions
+      // at all.
       expect(text).toMatch(/ gpt /);
     }
   });
 });
 
 describe("iPXE script", () => {
-  test("one temporary network error does not end the boot: every fetch is tried again, and its address is shown", () => {
+  test("retries every failed download and prints its URL", () => {
     const text = ipxeScript({ ...image, sha256: "cd".repeat(32), isBaked: true, args: "corium.ntp=10.0.0.1" });
     const fetches = text.split("\n").filter((line) => /^(kernel|initrd|boot)\b/.test(line));
     expect(fetches.length).toBe(4);

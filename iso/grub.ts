@@ -1,10 +1,10 @@
 /**
- * GRUB's configuration files. One text for BIOS and UEFI; the traps are those of GRUB script: no `${x:-y}`,
- * an unset variable in a test is an error that is logged and passed over, `-gt` compares integers,
- * and neither `read` nor `eval` is in Debian's signed GRUB.
+ * Renders GRUB's configuration files, which are the same for BIOS and UEFI. GRUB script has pitfalls: there is no
+ * `${x:-y}`, an unset variable in a test is an error that is logged and ignored, `-gt` compares integers, and Debian's
+ * signed GRUB has neither `read` nor `eval`.
  */
 
-/** Kernel arguments of every boot; what a person adds comes after them and wins. */
+/** The kernel arguments for every boot. User arguments come after them and take precedence. */
 const FIXED_ARGS = [
   "boot=corium",
   "ro",
@@ -12,7 +12,7 @@ const FIXED_ARGS = [
   "panic=10",
   "net.naming-scheme=v257",
   "systemd.gpt_auto=0",
-  // The backup counts when the primary table is damaged: it is, for a moment, when its last name is written.
+  // Use the backup GPT if the primary is damaged, as it briefly is while its last partition name is written.
   "gpt",
   // Firmware tables could otherwise bring a root password, keys and units (man systemd.system-credentials).
   "systemd.import_credentials=no",
@@ -20,15 +20,18 @@ const FIXED_ARGS = [
   "raid=noautodetect",
 ];
 
-/** Used unless the arguments given name a console themselves. */
+/** The default consoles, used unless the user's arguments include `console=`. */
 const DEFAULT_CONSOLES = "console=tty0 console=ttyS0,115200";
 
-/** Instead of the node, or of the live system: the menu, with file systems checked and damaged ones not mounted. */
+/**
+ * These arguments start the rescue menu instead of the node or live system. Filesystems are checked, and damaged ones
+ * are not mounted.
+ */
 const RESCUE_ARGS = "corium.rescue=1 systemd.unit=corium-rescue.target";
 
 export const fixedKernelArgs = (): string => FIXED_ARGS.join(" ");
 
-/** A name without a password: entries boot, but nobody gets the editor or the command line of GRUB. */
+/** Setting a superuser without a password lets the entries boot but locks GRUB's editor and command line. */
 const PROLOGUE = `set superusers="corium"
 export superusers
 if serial --unit=0 --speed=115200; then
@@ -39,7 +42,7 @@ set pager=0
 set consoles="${DEFAULT_CONSOLES}"
 `;
 
-/** Modules of the BIOS core image; the signed EFI image has them built in, but for biosdisk. */
+/** The GRUB modules in the BIOS core image. The signed EFI image has all of them built in except biosdisk. */
 export const BIOS_MODULES = [
   "biosdisk",
   "part_gpt",
@@ -68,8 +71,8 @@ export const BIOS_MODULES = [
 ];
 
 /**
- * `/EFI/debian/grub.cfg` on the ESP of an installed disk; the same for every installation. Beside it lie
- * `/corium/env` (bootenv.ts) and `/corium/id.cfg` (`set installation=ID`).
+ * Renders `/EFI/debian/grub.cfg` for the ESP of an installed disk. It is identical for every installation, and reads
+ * `/corium/env` (bootenv.ts) and `/corium/id.cfg` (`set installation=ID`) from the same partition.
  */
 export function installedGrubConfig(): string {
   return `# Corium: boot loader of an installed disk. Written by the installer, the same on every disk.
@@ -206,7 +209,7 @@ export interface MediumImage {
   readonly hashOffsetBytes: number;
 }
 
-/** `/boot/grub/grub.cfg` on the ISO. */
+/** Renders `/boot/grub/grub.cfg` for the ISO. */
 export function mediumGrubConfig(image: MediumImage): string {
   return `# Corium ${image.version}: boot loader of the medium.
 ${PROLOGUE}set timeout=3
@@ -269,10 +272,13 @@ menuentry "Corium ${image.version} rescue menu: renew or repair what is installe
 `;
 }
 
-/** Built into the BIOS core image of an installed disk: \`\$root\` is the disk that the BIOS started. */
+/**
+ * The GRUB prefix built into the BIOS core image of an installed disk. It names no disk, so `$root` is on the disk that
+ * the BIOS booted.
+ */
 export const installedCorePrefix = "(,gpt2)/EFI/debian";
 
-/** The first commands on the medium, before a configuration is found. */
+/** Renders the first commands that GRUB runs on boot media. They locate the media and load its main configuration. */
 export function mediumEarlyConfig(rootHash: string): string {
   return `search --no-floppy --set=root --file /corium/id/${rootHash.slice(0, 32)}
 set prefix=($root)/boot/grub
@@ -280,7 +286,7 @@ configfile ($root)/boot/grub/grub.cfg
 `;
 }
 
-/** `boot.ipxe`: relative to its own address; each fetch is retried for ever and names what failed. */
+/** Renders `boot.ipxe`. It fetches files relative to its own URL, reports each failure and retries forever. */
 export function ipxeScript(
   image: MediumImage & { readonly sha256: string; readonly isBaked: boolean; readonly args: string },
 ): string {

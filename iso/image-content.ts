@@ -1,4 +1,6 @@
-/** What the finished image must not hold, and how large it may be. Every build is judged by this. */
+/**
+ * Defines what the finished image must not contain and how large it may be. Every build is checked against these rules.
+ */
 import { slotBytes } from "../boot/layout.ts";
 
 const OPTIONAL = "(ssh|iscsi|open-iscsi|multipath|rpc|nfs|systemd-journal-(remote|upload|gatewayd))";
@@ -13,19 +15,25 @@ const FORBIDDEN: readonly (readonly [RegExp, string])[] = [
   [/\/modules-load\.d\/.*(iscsi|multipath)/, "would start its daemon on every node"],
 ];
 
-/** `paths`: all of the tree, without a leading slash. */
+/** Reports the forbidden files in the image. `paths` lists the whole tree, without leading slashes. */
 export const treeComplaints = (paths: readonly string[]): string[] =>
-  paths.flatMap((path) => FORBIDDEN.filter(([pattern]) => pattern.test(path)).map(([, why]) => `${path} ${why}`));
+  paths.flatMap((path) => FORBIDDEN.filter(([pattern]) => pattern.test(path)).map(([, reason]) => `${path} ${reason}`));
 
-/** The root image of the first release, without k0s. The slots of a disk never grow after its installation. */
+/**
+ * The size of the first release's root image without k0s. It sets the limit because slots never grow after
+ * installation.
+ */
 const FIRST_ROOT_BYTES = 155 * 1024 * 1024;
-const MOST_ISO_BYTES = 450_000_000;
+const MAX_ISO_BYTES = 450_000_000;
 
-/** Judges an image without k0s. One with it has more room to spare, since k0s counted twice when the slots were made. */
+/**
+ * Checks the size of an image without k0s. An image with k0s has more headroom, because k0s was counted twice when the
+ * slots were sized.
+ */
 export function sizeComplaints({ rootBytes, isoBytes }: { rootBytes: number; isoBytes: number }): string[] {
   const slot = slotBytes(FIRST_ROOT_BYTES);
   return [
     ...(rootBytes > slot ? [`the root image has ${rootBytes} bytes, and the slots of the oldest nodes ${slot}`] : []),
-    ...(isoBytes >= MOST_ISO_BYTES ? [`the ISO has ${isoBytes} bytes, and must stay below ${MOST_ISO_BYTES}`] : []),
+    ...(isoBytes >= MAX_ISO_BYTES ? [`the ISO has ${isoBytes} bytes, and must stay below ${MAX_ISO_BYTES}`] : []),
   ];
 }

@@ -1,4 +1,7 @@
-/** How the initramfs tells another board, run by the shell on folders. The DMI values are made up. */
+/**
+ * Tests how the initramfs detects that the disk is in a different machine, by running its script on temporary
+ * directories. The DMI values are made up.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,8 +10,8 @@ import { realHost } from "../lib/host/real.ts";
 import { nodePaths } from "../lib/core/paths.ts";
 import { readOtherBoard, recordMove } from "../supervisor/node/board.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "board-"));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), "board-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const script = readFileSync(join(import.meta.dir, "initramfs/scripts/corium"), "utf8");
 
 const A = "8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5";
@@ -23,25 +26,28 @@ function put(path: string, text: string): void {
 }
 
 function disk(files: readonly string[] = ["bootstrapped", `etc/${NETDEV}`]) {
-  const root = mkdtempSync(join(folder, "disk-"));
+  const root = mkdtempSync(join(directory, "disk-"));
   const paths = nodePaths(`${root}/state`, `${root}/run/corium`);
   for (const file of [...files, "etc/machine-id"]) put(`${paths.stateDir}/${file}`, "");
   put(`${root}/script`, script.replaceAll(/\/run\/|\/sys\/class\//g, `${root}$&`));
-  /** Whether it is held. `first` is run before the comparison. */
+  /**
+   * Simulates a boot and returns true if the node is blocked from starting. The `first` command runs before the DMI
+   * comparison.
+   */
   const boot = (dmi: Dmi, first = ":"): boolean => {
-    for (const gone of ["run", "sys"]) rmSync(`${root}/${gone}`, { recursive: true, force: true });
+    for (const volatileDir of ["run", "sys"]) rmSync(`${root}/${volatileDir}`, { recursive: true, force: true });
     mkdirSync(paths.runDir, { recursive: true });
-    for (const [at, name] of ["product_uuid", "board_serial", "product_serial"].entries())
-      if (dmi[at] !== undefined) put(`${root}/sys/class/dmi/id/${name}`, `${dmi[at]}\n`);
+    for (const [index, name] of ["product_uuid", "board_serial", "product_serial"].entries())
+      if (dmi[index] !== undefined) put(`${root}/sys/class/dmi/id/${name}`, `${dmi[index]}\n`);
     const set = `state=${paths.stateDir} kept=${paths.keptEtc}; corium_say() { :; }; sync() { :; }`;
-    const ran = Bun.spawnSync(["/bin/sh", "-c", `. ${root}/script; ${set}; ${first}; corium_board`]);
-    expect([ran.exitCode, ran.stdout.toString(), ran.stderr.toString()]).toEqual([0, "", ""]);
+    const result = Bun.spawnSync(["/bin/sh", "-c", `. ${root}/script; ${set}; ${first}; corium_board`]);
+    expect([result.exitCode, result.stdout.toString(), result.stderr.toString()]).toEqual([0, "", ""]);
     return existsSync(paths.otherBoard);
   };
   return { root, paths, boot, hasId: () => existsSync(`${paths.keptEtc}/machine-id`) };
 }
 
-test("a cloned disk started unnoticed: it is held at each boot, and runs again on its own board", async () => {
+test("blocks a cloned disk on every boot, and starts it again in its original machine", async () => {
   const { boot, root, paths, hasId } = disk();
   expect([boot([A]), boot([B]), boot([B])]).toEqual([false, true, true]);
   expect(await readOtherBoard(realHost(), paths)).toEqual({ recorded: A, found: B });
@@ -61,33 +67,33 @@ test.each<[string, Dmi, Dmi]>([
   ["the same board serial", [A, "ZM19 *$x\\ 4"], [B, "ZM19 *$x\\ 4"]],
   ["the same product serial", [A, "ZM191", "7QX4B"], [B, "ZM192", "7QX4B"]],
   ["other serials alone", [A, "ZM191", "7QX4B"], [A, "ZM192", "Default string"]],
-])("no false hold, in either direction: %s", (_, one, other) => {
+])("does not block the same machine, in either direction: %s", (_, one, other) => {
   const [forth, back] = [disk(), disk()];
   expect([forth.boot(one), forth.boot(other), back.boot(other), back.boot(one)]).not.toContain(true);
   expect([forth.boot([C]), back.boot([C])]).toEqual([true, true]);
 });
 
 test.each(["", "To be filled by O.E.M.", "0123456789", "00000000", "Type2 - Board Serial Number", "1"])(
-  "the serial number '%s' does not make two boards one",
+  "does not treat two machines as one because both have the serial number '%s'",
   (serial) => {
     const { boot } = disk();
     expect([boot([A, serial, serial]), boot([B, serial, serial])]).toEqual([false, true]);
   },
 );
 
-test.each(["", "uuid=8f3c21", "uuid=8f3c21\n", "\0\0\0\0"])("the damaged record %j is made anew", (text) => {
+test.each(["", "uuid=8f3c21", "uuid=8f3c21\n", "\0\0\0\0"])("recreates the damaged record %j", (text) => {
   const { boot, paths } = disk();
   put(paths.board, text);
   expect([boot([B]), boot([A])]).toEqual([false, true]);
 });
 
-test("a record that can't be written, or is cut off, holds nothing back", () => {
+test("does not block the boot if writing the record fails or is interrupted", () => {
   expect(disk(["bootstrapped", "state"]).boot([A])).toBe(false);
   const { boot } = disk();
   expect([boot([A], "sync() { exit; }"), boot([A]), boot([B])]).toEqual([false, false, true]);
 });
 
-test("an unchanged board starts no program", () => {
+test("runs no external program if the machine is unchanged", () => {
   const { boot, root } = disk();
   boot([A, "ZM191"]);
   expect(boot([A, "ZM191"], `PATH=/nowhere; mkdir() { : >${root}/wrote; }`)).toBe(false);
@@ -95,8 +101,8 @@ test("an unchanged board starts no program", () => {
 });
 
 test.each([
-  ["the new board is the node's own", [B, B, A], [false, false, true]],
-  ["firmware that invents UUIDs is not asked about again", [C, C, A], [false, false, false]],
+  ["the new machine is accepted", [B, B, A], [false, false, true]],
+  ["firmware that generates random UUIDs is no longer checked", [C, C, A], [false, false, false]],
 ])("after a move %s", async (_, uuids, held) => {
   const { boot, paths, hasId } = disk();
   boot([A]);
@@ -105,20 +111,20 @@ test.each([
   expect([uuids.map((uuid) => boot([uuid])), hasId()]).toEqual([[...held], true]);
 });
 
-test("copies of a disk that is no node yet shared their machine-id", () => {
+test("resets the machine-id on a copy of a disk that is not a node yet", () => {
   const { boot, hasId } = disk([]);
   expect([boot([A]), hasId(), boot([B]), hasId()]).toEqual([false, true, false, false]);
 });
 
 test.each(["bootstrapped", "reset.json", "etc/hostname", `etc/${NETDEV}`, "etc/systemd/system/k0sworker.service"])(
-  "a copy with nothing but %s is held",
+  "blocks a copy that has only %s",
   (file) => {
     const { boot } = disk([file]);
     expect([boot([A]), boot([B])]).toEqual([false, true]);
   },
 );
 
-test.each(["k0scontroller", "k0sworker", "corium-bootstrap"])("%s looks for the hold", (unit) => {
+test.each(["k0scontroller", "k0sworker", "corium-bootstrap"])("%s does not start on a different machine", (unit) => {
   const path = join(import.meta.dir, `rootfs/usr/lib/systemd/system/${unit}.service.d/50-board.conf`);
   expect(readFileSync(path, "utf8")).toContain(`\nConditionPathExists=!${nodePaths().otherBoard}\n`);
 });

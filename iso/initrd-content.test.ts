@@ -10,11 +10,11 @@ const good = new Map(
 );
 const conf = readFileSync(join(import.meta.dir, "initramfs/corium-mdadm.conf"), "utf8");
 
-test("our mdadm.conf in a sound initramfs raises no complaint", () => {
+test("accepts a valid initramfs with our mdadm.conf", () => {
   expect(initrdComplaints(good, conf)).toEqual([]);
 });
 
-test("a vendor rule that assembles is found, an empty file of its name is a mask", () => {
+test("rejects vendor rules that assemble devices, but accepts an empty file that masks one", () => {
   const rule = "usr/lib/udev/rules.d/64-md-raid-assembly.rules";
   expect(initrdComplaints(new Map([...good, [rule, 812]]), conf)).toEqual([`${rule} must not be there`]);
   expect(initrdComplaints(new Map([...good, [`etc/${rule.slice(8)}`, 0]]), conf)).toEqual([]);
@@ -30,21 +30,21 @@ test("a vendor rule that assembles is found, an empty file of its name is a mask
   }
 });
 
-test("AUTO -all lost, or the build machine's arrays in its place", () => {
+test("rejects an mdadm.conf that lacks AUTO -all or lists the build machine's arrays", () => {
   expect(initrdComplaints(good, "HOMEHOST <none>\n")).toEqual(["etc/mdadm/mdadm.conf does not say AUTO -all"]);
   expect(initrdComplaints(good, `${conf}ARRAY /dev/md0 UUID=1:2:3:4\n`).length).toBe(1);
 });
 
-test("microcode counts only in the plain archives at the front", () => {
+test("finds microcode only in the leading uncompressed archives", () => {
   const pad = (text: string): string => text.padEnd(Math.ceil(text.length / 4) * 4, "\0");
   const hex = (value: number): string => value.toString(16).padStart(8, "0");
-  const archive = (maker: string, content = "patch"): string => {
-    const name = `kernel/x86/microcode/${maker}.bin\0`;
+  const archive = (vendor: string, content = "patch"): string => {
+    const name = `kernel/x86/microcode/${vendor}.bin\0`;
     const header = `070701${hex(0).repeat(6)}${hex(content.length)}${hex(0).repeat(4)}${hex(name.length)}${hex(0)}`;
     return (pad(header + name) + pad(content)).padEnd(512, "\0");
   };
-  const lacking = (...parts: string[]): string[] => lackingMicrocode(Buffer.from(parts.join("")));
-  expect(lacking(archive("AuthenticAMD"), archive("GenuineIntel"), "zstd")).toEqual([]);
-  expect(lacking(archive("AuthenticAMD"), "zstd", archive("GenuineIntel"))).toEqual(["GenuineIntel"]);
-  expect(lacking(archive("AuthenticAMD", ""), archive("GenuineIntel"))).toEqual(["AuthenticAMD"]);
+  const findMissing = (...parts: string[]): string[] => lackingMicrocode(Buffer.from(parts.join("")));
+  expect(findMissing(archive("AuthenticAMD"), archive("GenuineIntel"), "zstd")).toEqual([]);
+  expect(findMissing(archive("AuthenticAMD"), "zstd", archive("GenuineIntel"))).toEqual(["GenuineIntel"]);
+  expect(findMissing(archive("AuthenticAMD", ""), archive("GenuineIntel"))).toEqual(["AuthenticAMD"]);
 });

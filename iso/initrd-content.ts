@@ -1,7 +1,7 @@
 /**
- * What an initramfs must and must not hold, so that it writes to no disk that nobody decided about: an assembled
- * array is written even while it is auto-read-only, and the hooks of mdadm and lvm bring rules along whatever the
- * image masks.
+ * Defines what an initramfs must and must not contain, so that it never writes to a disk without being told to. An
+ * assembled array is written to even while auto-read-only, and the mdadm and lvm hooks add their udev rules regardless
+ * of what the image masks.
  */
 
 const FORBIDDEN = [
@@ -9,19 +9,22 @@ const FORBIDDEN = [
   /^scripts\/local-(block|bottom|top|premount)\/(mdadm|lvm2|resume|iscsi)$/,
 ];
 
-/** `contents`: size in bytes of each file by its path in the initramfs; an empty rule masks one of that name. */
+/**
+ * Reports forbidden and missing files in an initramfs. `contents` maps each path to its size in bytes. An empty rules
+ * file is allowed, because it masks the rule of that name.
+ */
 export function initrdComplaints(contents: ReadonlyMap<string, number>, mdadmConf: string): string[] {
-  const complaints: string[] = [];
+  const problems: string[] = [];
   for (const [path, sizeBytes] of contents) {
-    if (sizeBytes > 0 && FORBIDDEN.some((pattern) => pattern.test(path))) complaints.push(`${path} must not be there`);
+    if (sizeBytes > 0 && FORBIDDEN.some((pattern) => pattern.test(path))) problems.push(`${path} must not be there`);
   }
-  if (!/^AUTO -all$/m.test(mdadmConf)) complaints.push("etc/mdadm/mdadm.conf does not say AUTO -all");
+  if (!/^AUTO -all$/m.test(mdadmConf)) problems.push("etc/mdadm/mdadm.conf does not say AUTO -all");
   const arrays = mdadmConf.split("\n").filter((line) => line.startsWith("ARRAY "));
   if (arrays.some((line) => !line.startsWith("ARRAY <ignore> "))) {
-    complaints.push("etc/mdadm/mdadm.conf names arrays of the machine that built it");
+    problems.push("etc/mdadm/mdadm.conf names arrays of the machine that built it");
   }
   const paths = [...contents.keys()];
-  const wanted = [
+  const required = [
     "scripts/corium",
     "etc/corium/kept",
     "/dmsetup",
@@ -33,25 +36,28 @@ export function initrdComplaints(contents: ReadonlyMap<string, number>, mdadmCon
     "squashfs.ko",
     "isofs.ko",
   ];
-  for (const part of wanted) {
-    if (!paths.some((path) => path.includes(part))) complaints.push(`${part} is missing`);
+  for (const part of required) {
+    if (!paths.some((path) => path.includes(part))) problems.push(`${part} is missing`);
   }
-  return complaints;
+  return problems;
 }
 
 const CPIO_HEADER_BYTES = 110;
 
-/** The makers whose microcode the kernel would not find: it looks only into the uncompressed archives at the front. */
+/**
+ * Returns the CPU vendors whose microcode the kernel would not find. The kernel only searches the uncompressed archives
+ * at the start of the initrd.
+ */
 export function lackingMicrocode(initrd: Buffer): string[] {
   const names = new Set<string>();
   const padded = (offset: number): number => Math.ceil(offset / 4) * 4;
-  for (let at = 0; initrd.toString("latin1", at, at + 6) === "070701";) {
+  for (let position = 0; initrd.toString("latin1", position, position + 6) === "070701";) {
     const field = (index: number): number =>
-      Number.parseInt(initrd.toString("latin1", at + 6 + 8 * index, at + 14 + 8 * index), 16);
-    const [sizeBytes, nameEnd] = [field(6), at + CPIO_HEADER_BYTES + field(11)];
-    if (sizeBytes > 0) names.add(initrd.toString("latin1", at + CPIO_HEADER_BYTES, nameEnd - 1));
-    at = padded(padded(nameEnd) + sizeBytes);
-    while (initrd[at] === 0) at += 4;
+      Number.parseInt(initrd.toString("latin1", position + 6 + 8 * index, position + 14 + 8 * index), 16);
+    const [sizeBytes, nameEnd] = [field(6), position + CPIO_HEADER_BYTES + field(11)];
+    if (sizeBytes > 0) names.add(initrd.toString("latin1", position + CPIO_HEADER_BYTES, nameEnd - 1));
+    position = padded(padded(nameEnd) + sizeBytes);
+    while (initrd[position] === 0) position += 4;
   }
-  return ["AuthenticAMD", "GenuineIntel"].filter((maker) => !names.has(`kernel/x86/microcode/${maker}.bin`));
+  return ["AuthenticAMD", "GenuineIntel"].filter((vendor) => !names.has(`kernel/x86/microcode/${vendor}.bin`));
 }

@@ -1,9 +1,9 @@
 /**
- * Units and generators that must never act on a node. Storage brings its own (iso/rootfs-storage).
- * A masked unit is a link to /dev/null in /etc/systemd/system of the image, which is read-only below the overlay.
+ * The units that must never run on a node. Storage-related masks are in iso/rootfs-storage. A masked unit is a symlink
+ * to /dev/null in the image's /etc/systemd/system, which is read-only below the overlay.
  */
 export const MASKED_UNITS = [
-  // No login and no shell on any terminal.
+  // No terminal offers a login or a shell.
   "getty@.service",
   "serial-getty@.service",
   "autovt@.service",
@@ -18,7 +18,7 @@ export const MASKED_UNITS = [
   "systemd-ask-password-wall.path",
   "systemd-ask-password-wall.service",
   "ctrl-alt-del.target",
-  // Nobody decided about these.
+  // These units would act without the document asking for it.
   "sys-kernel-debug.mount",
   "systemd-firstboot.service",
   "systemd-homed-firstboot.service",
@@ -48,13 +48,16 @@ export const MASKED_UNITS = [
   "motd-news.timer",
 ] as const;
 
-/** What systemd starts for `rescue` on the command line is the menu, not a shell; emergency.target is a file of ours. */
+/**
+ * Targets that are redirected to the rescue menu, so that `rescue` on the kernel command line gives no shell. We ship
+ * our own emergency.target.
+ */
 export const RESCUE_NAMES = ["rescue.target"] as const;
 
 /**
- * Generators act on the command line and on disks before any unit: a debug shell, commands to run, partitions to
- * mount, sshd on vsock. Those that stay: corium-console-generator, and systemd-cryptsetup-generator for the volumes that
- * /etc/crypttab names; that file holds no line but ours, and without one nothing is opened.
+ * The generators to mask. Generators act on the kernel command line and on disks before any unit runs, and can start a
+ * debug shell, run commands, mount partitions or start sshd on vsock. Two stay enabled: corium-console-generator, and
+ * systemd-cryptsetup-generator, which opens only the volumes in /etc/crypttab. That file contains only our own lines.
  */
 export const MASKED_GENERATORS = [
   "systemd-bless-boot-generator",

@@ -3,11 +3,11 @@ import { lockDrift, lockLines } from "./package-lock.ts";
 
 const lock = lockLines("# packages\na 1 aa\nb 2 bb\n\nc 3 cc\n");
 
-test("packages as locked raise nothing, also when the lock knows more than this image holds", () => {
+test("reports no drift for locked packages, even if the lock lists more than the image has", () => {
   expect(lockDrift(lock, ["a 1 aa", "c 3 cc"])).toEqual([]);
 });
 
-test("another version, another hash and an unknown package are drift", () => {
+test("reports a different version, a different hash and an unknown package as drift", () => {
   expect(lockDrift(lock, ["a 2 xx", "b 2 xx", "d 1 dd"])).toEqual([
     "a is 2, the lock says 1",
     "b 2 has another hash than the lock says",

@@ -1,14 +1,14 @@
-/** iso/packages.lock: the packages of the image, `name version sha256` a line, as Debian's signed index lists them. */
+/** Reads iso/packages.lock, which has one `name version sha256` line per package, taken from Debian's signed index. */
 
-/** What the packages of this build have that the lock does not: a new, another or an unknown package. */
+/** Reports the packages in this build that differ from the lock in version or hash, or that the lock does not list. */
 export function lockDrift(lock: readonly string[], built: readonly string[]): string[] {
   const locked = new Map(lock.map((line) => [line.split(" ")[0] ?? "", line]));
   return built.flatMap((line) => {
     const [name = "", version = ""] = line.split(" ");
-    const wanted = locked.get(name);
-    if (wanted === line) return [];
-    if (wanted === undefined) return [`${name} ${version} is not in the lock`];
-    const [, lockedVersion = ""] = wanted.split(" ");
+    const lockedLine = locked.get(name);
+    if (lockedLine === line) return [];
+    if (lockedLine === undefined) return [`${name} ${version} is not in the lock`];
+    const [, lockedVersion = ""] = lockedLine.split(" ");
     return [
       lockedVersion === version
         ? `${name} ${version} has another hash than the lock says`

@@ -1,9 +1,12 @@
-/** What Debian contributes. docs/image.md says what each part costs, and docs/adr/0201-image-contents.md what is left out. */
+/**
+ * Lists the Debian packages in the image. docs/image.md gives the size of each part, and
+ * docs/adr/0201-image-contents.md explains what is left out.
+ */
 
 export const SUITE = "trixie";
 export const COMPONENTS = ["main", "non-free-firmware"] as const;
 
-/** In the running system. */
+/** The packages that the running system contains. */
 export const IMAGE_PACKAGES = [
   "linux-image-amd64",
   "systemd",
@@ -18,7 +21,8 @@ export const IMAGE_PACKAGES = [
   "mdadm",
   "lvm2",
   "cryptsetup-bin",
-  // Opens volumes at boot and binds them to the TPM; it loads the libraries below when it needs them, so nothing depends on them.
+  // systemd-cryptsetup opens volumes at boot and binds them to the TPM. It loads the libraries below on demand, so no
+  // package dependency pulls them in.
   "systemd-cryptsetup",
   "libtss2-esys-3.0.2-0t64",
   "libtss2-mu-4.0.1-0t64",
@@ -37,37 +41,38 @@ export const IMAGE_PACKAGES = [
   "smartmontools",
   "ca-certificates",
   "tzdata",
-  // US/Eastern, CET, Europe/Kiev and other old names that schedules are written with.
+  // This provides US/Eastern, CET, Europe/Kiev and other legacy zone names that schedules may use.
   "tzdata-legacy",
   "zstd",
-  // A restore raises the revision of the datastore with these two.
+  // A restore uses these two to raise the datastore's revision.
   "etcd-client",
   "sqlite3",
-  // Checks the signature of an upgrade bundle, and writes it into the other slot.
+  // RAUC verifies an upgrade bundle's signature and writes the bundle to the inactive slot.
   "rauc",
   "rauc-service",
-  // Its parser: without it containerd confines no pod, and refuses those that ask for it.
+  // Without apparmor_parser, containerd confines no pods and rejects those that request a profile.
   "apparmor",
   "libstdc++6",
   "firmware-realtek",
   "firmware-bnx2",
   "firmware-bnx2x",
   "firmware-qlogic",
-  // These two are for the network cards of Intel (ice), Broadcom (tg3) and Chelsio; most of the rest is pruned.
+  // These two packages are for Intel (ice), Broadcom (tg3) and Chelsio network adapters. Most of their other files are
+  // pruned.
   "firmware-intel-misc",
   "firmware-misc-nonfree",
   "intel-microcode",
   "amd64-microcode",
-  // What storage drivers of a cluster call on the node. Nothing of them runs until one does.
+  // The cluster's storage drivers call these tools on the node. None of them runs until a driver needs it.
   "nfs-common",
   "open-iscsi",
   "multipath-tools",
-  // Started by units of ours, and only while the document asks for them.
+  // Our own units start these, and only while the document enables them.
   "openssh-server",
   "systemd-journal-remote",
 ] as const;
 
-/** Needed to make the image, not in it: boot loaders and the tools that build the initramfs. */
+/** The packages needed only to build the image: bootloaders and the initramfs tools. */
 export const BUILD_PACKAGES = [
   "initramfs-tools",
   "busybox",
@@ -77,10 +82,10 @@ export const BUILD_PACKAGES = [
   "shim-signed",
 ] as const;
 
-/** The stand-in for k0s runs the real keepalived, which k0s brings along by itself. */
+/** The k0s simulator runs the real keepalived. Real k0s bundles its own copy. */
 export const STAND_IN_PACKAGES = ["keepalived"] as const;
 
-/** Never unpacked at all: dpkg's path-exclude. The licences stay. */
+/** The paths that dpkg never unpacks (path-exclude). License files are kept. */
 export const EXCLUDED_PATHS = [
   "/usr/share/doc/*",
   "/usr/share/man/*",
@@ -88,16 +93,19 @@ export const EXCLUDED_PATHS = [
   "/usr/share/locale/*",
 ] as const;
 
-/** Debian's keepalived can't start without: its SNMP part is linked to it. */
+/**
+ * Paths that are removed only if keepalived is absent. Debian's keepalived cannot start without libperl, which its SNMP
+ * support links to.
+ */
 export const PRUNED_WITHOUT_KEEPALIVED = ["usr/lib/x86_64-linux-gnu/libperl*"] as const;
 
-/** Removed before the squashfs is made; globs below the root. */
+/** The globs, relative to the root, that are removed before the squashfs is built. */
 export const PRUNED = [
-  // Kernel and initramfs lie on the boot partition.
+  // The kernel and initramfs are on the boot partition.
   "boot/*",
   "vmlinuz*",
   "initrd.img*",
-  // No package manager at run time.
+  // A running node has no package manager.
   "usr/bin/apt*",
   "usr/bin/dpkg*",
   "usr/sbin/dpkg*",
@@ -117,7 +125,7 @@ export const PRUNED = [
   "etc/default/grub*",
   "etc/init.d",
   "etc/rc*.d",
-  // Interpreters that only maintainer scripts and tools we do not use need.
+  // Only maintainer scripts and tools that we do not use need these interpreters.
   "usr/bin/perl*",
   "usr/share/perl*",
   "usr/lib/x86_64-linux-gnu/perl*",
@@ -129,7 +137,7 @@ export const PRUNED = [
   "usr/sbin/deluser",
   "usr/sbin/delgroup",
   "usr/lib/x86_64-linux-gnu/libpython3*",
-  // Unicode tables of xfs_scrub alone: 37 MB.
+  // Only xfs_scrub uses these Unicode tables, which take 37 MB.
   "usr/lib/x86_64-linux-gnu/libicu*",
   "usr/sbin/xfs_scrub*",
   "usr/lib/systemd/system/xfs_scrub*",
@@ -145,10 +153,10 @@ export const PRUNED = [
   "usr/sbin/*initramfs*",
   "usr/lib/klibc*",
   "usr/lib/systemd/system/grub-*",
-  // Debian's AppArmor profiles are for desktops: none is loaded. Those of pods come from containerd and the cluster.
+  // Debian's AppArmor profiles are for desktops, so none is loaded. Pod profiles come from containerd and the cluster.
   "usr/lib/apparmor",
   "usr/lib/systemd/system/apparmor.service",
-  // Every zone twice more, under names that nobody writes.
+  // These directories duplicate every time zone under names that nobody uses.
   "usr/share/zoneinfo/posix",
   "usr/share/zoneinfo/right",
   // Documentation and build metadata.
@@ -173,30 +181,30 @@ export const PRUNED = [
   "usr/lib/firmware/intel/{ish,vpu}*",
   "usr/lib/firmware/{amphion,arm,cnm,ctefx,dvb-,f2255usb,go7007,meson,mrvl,nvidia,nxp,ueagle-atm,v4l-,wfx}*",
   "usr/lib/firmware/ti",
-  // Microcode is loaded from the front of the initramfs, and never later.
+  // Microcode is loaded only from the start of the initramfs.
   "usr/lib/firmware/*-ucode",
   "usr/sbin/iucode*",
-  // These rules run a program for each disk or network card at every boot. Those of sg3 would also change the serial
-  // numbers and links by which documents name disks.
+  // These rules run a program for every disk or network interface on every boot. The sg3 rules would also change the
+  // serial numbers and links that documents use to name disks.
   "usr/lib/udev/rules.d/*-scsi-sg3_*",
   "usr/lib/udev/rules.d/60-multipath.rules",
   "usr/lib/udev/rules.d/70-iscsi-network-interface.rules",
   "usr/lib/udev/rules.d/99-nfs.rules",
-  // What names one machine, and was made when its package was installed.
+  // Package installation generated these files, but they must be unique to each machine.
   "etc/ssh/ssh_host_*",
   "etc/iscsi/initiatorname.iscsi",
-  // A node is no client of SSH; the others are written in perl or python.
+  // A node needs no SSH client. The other tools here are written in Perl or Python.
   "usr/bin/ssh",
   "usr/bin/ssh-{add,agent,argv0,copy-id,keyscan}*",
   "usr/bin/sftp",
   "usr/lib/openssh/ssh-*",
   "usr/bin/ucf*",
   "usr/sbin/{mountstats,nfsiostat,rpcctl}*",
-  // Seeded by systemd-tmpfiles and /usr/share/corium/var.
+  // /var is populated by systemd-tmpfiles and from /usr/share/corium/var.
   "var/*",
 ] as const;
 
-/** Kernel modules no server needs; depmod runs afterwards. Globs below kernel/. */
+/** The kernel modules that no server needs, as globs relative to kernel/. depmod runs after they are removed. */
 export const PRUNED_MODULES = [
   "sound",
   "drivers/media",
@@ -230,7 +238,9 @@ export const PRUNED_MODULES = [
   "net/mac802154",
 ] as const;
 
-/** What the node writes below /var before anything runs; `C` and `d` lines of tmpfiles.d add the rest. */
+/**
+ * The directories that a node creates in /var before anything runs. The `C` and `d` lines in tmpfiles.d add the rest.
+ */
 export const VAR_FOLDERS = [
   "lib",
   "lib/systemd",

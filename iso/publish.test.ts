@@ -1,4 +1,7 @@
-/** What `./dev publish` refuses; supervisor/upgrade/auto/look.test.ts has a node read what it writes. */
+/**
+ * Tests the input that `./dev publish` refuses. The tests in supervisor/upgrade/auto/ cover a node reading the index it
+ * writes.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -20,21 +23,26 @@ const signed = ["--signing-key", key, "--signing-cert", certificate];
 
 test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>([
   ["a bundle without its description", { "a.raucb": "" }, signed, "a.raucb.json: no such file"],
-  ["a description that is none", { "a.raucb": "", "a.raucb.json": "{}" }, signed, "does not describe a release"],
-  ["a name that no node would take", { "a b.raucb": "" }, signed, "a bundle's name"],
-  ["no end", {}, [...signed, "--days", "9999"], "--days takes 1 to 366, not '9999'"],
-  ["a key alone", {}, ["--signing-key", key], "usage: "],
+  ["an invalid description", { "a.raucb": "", "a.raucb.json": "{}" }, signed, "does not describe a release"],
+  ["an invalid bundle name", { "a b.raucb": "" }, signed, "a bundle's name"],
+  ["an excessive validity period", {}, [...signed, "--days", "9999"], "--days takes 1 to 366, not '9999'"],
+  ["a key without a certificate", {}, ["--signing-key", key], "usage: "],
   ["an unknown flag", {}, ["--for-ever"], "usage: "],
-  ["another's key", {}, [...signed, "--signing-key", put("other.pem", other.privateKey)], "is not the key of"],
+  [
+    "a key that does not match the certificate",
+    {},
+    [...signed, "--signing-key", put("other.pem", other.privateKey)],
+    "is not the key of",
+  ],
   ["a certificate as key", {}, [...signed, "--signing-key", certificate], "are not an unencrypted key"],
-])("%s is refused, and no index is written", (_, files, flags, said) => {
-  const folder = mkdtempSync(join(root, "site-"));
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
-  expect(() => publish([folder, ...flags], 0)).toThrow(said);
-  expect(existsSync(join(folder, "index.json"))).toBe(false);
+])("%s is refused, and no index is written", (_, files, flags, message) => {
+  const directory = mkdtempSync(join(root, "site-"));
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
+  expect(() => publish([directory, ...flags], 0)).toThrow(message);
+  expect(existsSync(join(directory, "index.json"))).toBe(false);
 });
 
-test("an empty folder withdraws every release", () => {
-  const said = publish([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
-  expect(said).toEndWith("index.json is good until 1970-01-03T00:00:00.000Z, and lists\n  no release\n");
+test("an empty directory withdraws every release", () => {
+  const output = publish([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
+  expect(output).toEndWith("index.json is good until 1970-01-03T00:00:00.000Z, and lists\n  no release\n");
 });

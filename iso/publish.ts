@@ -1,4 +1,7 @@
-/** `./dev publish FOLDER`: the signed index of the bundles in a folder, which nodes read as `upgrades.source`. */
+/**
+ * `./dev publish FOLDER` writes the signed index of the bundles in a directory. Nodes read it through
+ * `upgrades.source`.
+ */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,11 +21,11 @@ function read(path: string, hint: string): string {
   return readFileSync(path, "utf8");
 }
 
-function listBundles(folder: string): readonly Listed[] {
-  if (!existsSync(folder)) throw new BuildError(`${folder}: no such folder`);
-  const files = readdirSync(folder).filter((name) => name.endsWith(".raucb"));
+function listBundles(directory: string): readonly Listed[] {
+  if (!existsSync(directory)) throw new BuildError(`${directory}: no such folder`);
+  const files = readdirSync(directory).filter((name) => name.endsWith(".raucb"));
   return files.toSorted().map((file) => {
-    const path = join(folder, file);
+    const path = join(directory, file);
     if (!BUNDLE_NAME.test(file)) throw new BuildError(`${path}: a bundle's name has letters, digits and . _ + - only`);
     const release = releaseSchema.safeParse(parseJson(read(`${path}.json`, "the build writes it beside the bundle")));
     if (!release.success) throw new BuildError(`${path}.json does not describe a release`);
@@ -30,7 +33,10 @@ function listBundles(folder: string): readonly Listed[] {
   });
 }
 
-/** With the wrong key every node would refuse the index, and nobody would see that here. */
+/**
+ * Reads the signing key and checks that it matches the certificate. With the wrong key, publishing would succeed but
+ * every node would reject the index.
+ */
 function readKey(keyFile: string, certificateFile: string): string {
   const [key = "", certificate = ""] = [keyFile, certificateFile].map((path) =>
     read(path, "name the key of the bundles with --signing-key and --signing-cert"),
@@ -53,17 +59,24 @@ function readArguments(args: readonly string[]) {
   }
 }
 
-/** Returns what it did, in words. An empty folder gives an empty index, which withdraws every release. */
+/**
+ * Writes the signed release index and returns a summary to print. An empty directory gives an empty index, which
+ * withdraws every release.
+ */
 export function publish(args: readonly string[], nowMs: number): string {
   const { values, positionals } = readArguments(args);
   const { "signing-key": keyFile, "signing-cert": certificateFile } = values;
-  const [folder] = positionals;
-  if (folder === undefined || positionals.length > 1 || (keyFile === undefined) !== (certificateFile === undefined)) {
+  const [directory] = positionals;
+  if (
+    directory === undefined ||
+    positionals.length > 1 ||
+    (keyFile === undefined) !== (certificateFile === undefined)
+  ) {
     throw new BuildError(USAGE);
   }
   const days = /^\d+$/.test(values.days) ? Number(values.days) : 0;
   if (days < 1 || days > MAX_DAYS) throw new BuildError(`--days takes 1 to ${MAX_DAYS}, not '${values.days}'`);
-  const releases = listBundles(folder);
+  const releases = listBundles(directory);
   const key = readKey(
     keyFile ?? join(DEVELOPMENT_KEYS, "key.pem"),
     certificateFile ?? join(DEVELOPMENT_KEYS, "cert.pem"),
@@ -75,7 +88,7 @@ export function publish(args: readonly string[], nowMs: number): string {
       `the index would be larger than the ${MAX_INDEX_BYTES} bytes that a node reads: remove bundles`,
     );
   }
-  const path = join(folder, INDEX_FILE);
+  const path = join(directory, INDEX_FILE);
   writeFileSync(`${path}.partial`, text);
   renameSync(`${path}.partial`, path);
   const listed = releases.map(({ file, k0sVersion }) => `  ${file}, k0s ${k0sVersion}\n`).join("");

@@ -1,21 +1,21 @@
-/** The script that ends pods at power-off, on a folder that looks like their part of the cgroup tree. */
+/** Tests the script that stops pods at power-off, using a directory that imitates their cgroup tree. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-// A shell script that sleeps.
+// The script under test sleeps, so the timeout is generous.
 setDefaultTimeout(60_000);
 
 const tree = join(import.meta.dir, "rootfs/usr/lib");
 const script = join(tree, "corium/stop-pods");
-const folders: string[] = [];
-afterAll(() => folders.forEach((folder) => rmSync(folder, { recursive: true, force: true })));
+const directories: string[] = [];
+afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive: true, force: true })));
 
-/** One pod with one process, which does what the given shell does when it is asked to end. */
-async function stop(onTerm: string | undefined): Promise<{ out: string; killed: string; isAlive: boolean }> {
+/** Runs the script against one pod with one process, which runs the `onTerm` shell code on SIGTERM. */
+async function runStopPods(onTerm: string | undefined): Promise<{ out: string; killed: string; isAlive: boolean }> {
   const root = mkdtempSync(join(tmpdir(), "corium-pods-"));
-  folders.push(root);
+  directories.push(root);
   const group = join(root, "sys/fs/cgroup/kubepods.slice");
   const pod = join(group, "pod1");
   mkdirSync(pod, { recursive: true });
@@ -40,12 +40,12 @@ async function stop(onTerm: string | undefined): Promise<{ out: string; killed: 
     writeFileSync(join(pod, "cgroup.procs"), `${process.pid}\n`);
     while (!existsSync(ready)) await Bun.sleep(10);
   }
-  const ran = Bun.spawn(["sh", script], {
+  const child = Bun.spawn(["sh", script], {
     env: { PATH: "/usr/bin:/bin", CORIUM_ROOT: root, CORIUM_WAIT: "1" },
     stdout: "pipe",
     stderr: "inherit",
   });
-  const [out, status] = await Promise.all([ran.stdout.text(), ran.exited]);
+  const [out, status] = await Promise.all([child.stdout.text(), child.exited]);
   expect(status).toBe(0);
   const isAlive = process !== undefined && process.exitCode === null;
   process?.kill("SIGKILL");
@@ -54,21 +54,21 @@ async function stop(onTerm: string | undefined): Promise<{ out: string; killed: 
 }
 
 describe("stop-pods", () => {
-  test("without pods there is nothing to do", async () => {
-    expect(await stop(undefined)).toEqual({ out: "", killed: "", isAlive: false });
+  test("does nothing if there are no pods", async () => {
+    expect(await runStopPods(undefined)).toEqual({ out: "", killed: "", isAlive: false });
   });
 
-  test("who ends when asked is not killed", async () => {
-    const ended = await stop('echo "populated 0" >"$1"; exit 0');
+  test("does not kill a pod that exits on SIGTERM", async () => {
+    const ended = await runStopPods('echo "populated 0" >"$1"; exit 0');
     expect([ended.out, ended.killed]).toEqual(["", ""]);
   });
 
-  test("who does not is killed with its whole group, after the time it was given", async () => {
-    const stubborn = await stop(":");
+  test("kills the whole cgroup if a pod outlasts the grace period", async () => {
+    const stubborn = await runStopPods(":");
     expect(stubborn).toEqual({ out: "pods did not end within 1 s and are killed\n", killed: "1\n", isAlive: true });
   });
 
-  test("it stands between k0s and the volumes", () => {
+  test("runs after k0s stops and before volumes are unmounted", () => {
     const unit = readFileSync(join(tree, "systemd/system/corium-pods.service"), "utf8");
     expect(unit).toMatch(/^Before=k0scontroller\.service k0sworker\.service$/m);
     expect(unit).toMatch(/^ExecStop=\/usr\/lib\/corium\/stop-pods$/m);

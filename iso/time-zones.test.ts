@@ -5,7 +5,7 @@ import { calendarProblem } from "../config/calendar.ts";
 import { lockLines } from "./package-lock.ts";
 import { IMAGE_PACKAGES, PRUNED } from "./packages.ts";
 
-test("US/Eastern, CET and Europe/Kiev pass the check of a document, and the image did not have them", () => {
+test("the image has the legacy time zones that validation accepts: US/Eastern, CET and Europe/Kiev", () => {
   for (const zone of ["US/Eastern", "CET", "Europe/Kiev"]) expect(calendarProblem(`03:00 ${zone}`)).toBeUndefined();
   const lock = lockLines(readFileSync(join(import.meta.dir, "packages.lock"), "utf8"));
   for (const name of ["tzdata", "tzdata-legacy"]) {
@@ -14,9 +14,9 @@ test("US/Eastern, CET and Europe/Kiev pass the check of a document, and the imag
   }
 });
 
-test("what the image leaves out of them is refused", () => {
-  for (const folder of ["posix", "right"]) {
-    expect(PRUNED).toContain(`usr/share/zoneinfo/${folder}` as (typeof PRUNED)[number]);
-    expect(calendarProblem(`03:00 ${folder}/Europe/Berlin`)).toBeDefined();
+test("validation rejects the time zones that the image omits", () => {
+  for (const directory of ["posix", "right"]) {
+    expect(PRUNED).toContain(`usr/share/zoneinfo/${directory}` as (typeof PRUNED)[number]);
+    expect(calendarProblem(`03:00 ${directory}/Europe/Berlin`)).toBeDefined();
   }
 });

@@ -13,17 +13,17 @@ function touch(path: string): void {
 }
 
 test.each([
-  ["a server has answered", () => touch("/run/systemd/timesync/synchronized")],
-  ["the document no longer asks for one", () => rmSync(root + timeWaitPath("k0sworker"))],
+  ["the clock is synchronized", () => touch("/run/systemd/timesync/synchronized")],
+  ["the document no longer requires it", () => rmSync(root + timeWaitPath("k0sworker"))],
 ])(
-  "k0s is held, with a message, until %s",
+  "prints a message and blocks k0s until %s",
   async (_, release) => {
     touch(timeWaitPath("k0sworker"));
     const env = { ...process.env, CORIUM_ROOT: root, CORIUM_POLL: "0.01" };
     const waiting = Bun.spawn([join(import.meta.dir, "rootfs/usr/lib/corium/wait-time")], { env });
-    const said = await waiting.stdout.getReader().read();
+    const output = await waiting.stdout.getReader().read();
     release();
-    expect([new TextDecoder().decode(said.value), await waiting.exited]).toEqual([
+    expect([new TextDecoder().decode(output.value), await waiting.exited]).toEqual([
       expect.stringContaining("held back"),
       0,
     ]);

@@ -1,30 +1,36 @@
 import type { RaidCreateStep } from "./model.ts";
 
-/** A v4 UUID, or one in blkid's form with dashes, as mdadm writes it: `8:8:8:8` hex digits with colons. */
+/**
+ * Converts a dashed UUID (v4, or as blkid prints it) to mdadm's format: four groups of eight hex digits, separated by
+ * colons.
+ */
 export function mdUuid(uuid: string): string {
   const digits = uuid.replace(/[^0-9a-fA-F]/g, "").toLowerCase();
   return (digits.match(/.{8}/g) ?? []).join(":");
 }
 
-/** The stable name of an array: `/dev/mdNNN` and `/dev/md/NAME` depend on the order of assembly. */
+/** Returns the stable device path of an array. `/dev/mdNNN` and `/dev/md/NAME` depend on the order of assembly. */
 export const arrayPath = (uuid: string): string => `/dev/disk/by-id/md-uuid-${uuid}`;
 
 export const mdConfig = "/etc/mdadm/mdadm.conf";
 
-/** The kernel keeps a partial parity log for RAID 5 alone, of at most 64 members (raid5-ppl.c, ppl_init_log). */
+/** The kernel supports a partial parity log only for RAID 5 with at most 64 members (raid5-ppl.c, ppl_init_log). */
 export const hasParityLog = (level: number, memberCount: number): boolean => level === 5 && memberCount <= 64;
 
-/** With the log md starts an array that is dirty and degraded. It excludes a bitmap; RAID 0 can have neither. */
+/**
+ * With a parity log, md can start an array that is both dirty and degraded. The log cannot be combined with a bitmap,
+ * and RAID 0 supports neither.
+ */
 function consistencyArgv(level: number, memberCount: number): string[] {
   if (hasParityLog(level, memberCount)) return ["--bitmap=none", "--consistency-policy=ppl"];
   return level === 0 ? [] : ["--bitmap=internal"];
 }
 
 /**
- * `--homehost=any`: the array is nobody's, so that a renamed node still owns it. `--run` answers the questions that
- * mdadm would ask. An explicit bitmap, because mdadm 4.4 asks for one when none is given.
- * Never `--assume-clean`: a wiped member is not a zeroed one, so the members differ where nothing was written yet,
- * each scrub would report that, and on RAID 5 and 6 parity would rebuild garbage.
+ * Builds the `mdadm --create` command. `--homehost=any` ties the array to no hostname, so a renamed node still owns it.
+ * `--run` suppresses mdadm's prompts, and the bitmap is explicit because mdadm 4.4 prompts for it otherwise.
+ * Never add `--assume-clean`. Wiped members are not zeroed, so they differ wherever nothing has been written yet. Every
+ * scrub would report that, and RAID 5 and 6 would rebuild garbage from parity.
  */
 export function createArgv(step: Pick<RaidCreateStep, "name" | "level" | "uuid" | "members" | "spares">): string[] {
   return [
@@ -45,7 +51,10 @@ export function createArgv(step: Pick<RaidCreateStep, "name" | "level" | "uuid" 
   ];
 }
 
-/** By UUID, from the given members only; the image's mdadm.conf says `AUTO -all`, so that nothing else comes along. */
+/**
+ * Builds the command that assembles an array by UUID from the given members only. The image's mdadm.conf sets `AUTO
+ * -all`, so no other array is assembled.
+ */
 export function assembleArgv(name: string, uuid: string, members: readonly string[]): string[] {
   return ["mdadm", "--assemble", `/dev/md/${name}`, `--uuid=${uuid}`, `--config=${mdConfig}`, "--run", ...members];
 }

@@ -1,4 +1,4 @@
-/** The scripts of iso/rootfs-storage that start arrays at boot, with stand-ins for mdadm and lsblk. */
+/** Tests the scripts in iso/rootfs-storage that start arrays at boot, using a fake mdadm and lsblk. */
 import { spawnSync } from "node:child_process";
 import {
   chmodSync,
@@ -17,26 +17,29 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { arrayPath } from "./argv.ts";
 import { renderArrayConfig } from "./render.ts";
 
-// Shell scripts that sleep.
+// The scripts under test sleep, so the timeout is generous.
 setDefaultTimeout(60_000);
 
 const tree = join(import.meta.dir, "../iso/rootfs-storage");
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
 const dashed = "557c5b94-881b-e2de-bc5f-369b49d8761f";
-const folders: string[] = [];
-afterAll(() => folders.forEach((folder) => rmSync(folder, { recursive: true, force: true })));
+const directories: string[] = [];
+afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive: true, force: true })));
 
-/** A root with one recorded array; `lsblk` shows as many members as asked, one more each second if they trickle in. */
+/**
+ * Creates a root with one recorded array. The fake `lsblk` shows the given number of members; with `trickle`, one more
+ * appears on each poll.
+ */
 function machine(options: {
   members: number;
   trickle?: boolean;
   canStart?: boolean;
   running?: boolean;
-  /** How many members the kernel misses once it runs: none, when only a spare is not there. */
+  /** The number of members that the kernel reports missing once the array runs. It is 0 if only a spare is absent. */
   degraded?: number;
 }) {
   const root = mkdtempSync(join(tmpdir(), "corium-arrays-"));
-  folders.push(root);
+  directories.push(root);
   const put = (path: string, text: string, mode = 0o644): void => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
@@ -65,86 +68,86 @@ function machine(options: {
     0o755,
   );
   return (verb: string, wait = "1") => {
-    const ran = spawnSync(join(tree, "usr/lib/corium/arrays"), [verb], {
+    const result = spawnSync(join(tree, "usr/lib/corium/arrays"), [verb], {
       encoding: "utf8",
       env: { PATH: `${root}/bin:/usr/bin:/bin`, CORIUM_ROOT: root, CORIUM_WAIT: wait },
     });
     const log = existsSync(join(root, "log")) ? readFileSync(join(root, "log"), "utf8") : "";
-    return { ...ran, mdadm: log.split("\n").filter((line) => line !== "" && !line.startsWith("--detail")) };
+    return { ...result, mdadm: log.split("\n").filter((line) => line !== "" && !line.startsWith("--detail")) };
   };
 }
 
-const assembled = (line: string | undefined): boolean =>
+const isAssembleCall = (line: string | undefined): boolean =>
   /^ --config=\S+ --run \/dev\/vd0( \/dev\/vd1)?$/.test(line?.split(`--assemble /dev/md/data --uuid=${uuid}`)[1] ?? "");
 
 describe("arrays assemble", () => {
-  test("all members here: started at once, by UUID, without a word", () => {
-    const ran = machine({ members: 2 })("assemble", "30");
-    expect(ran).toMatchObject({ status: 0, stdout: "" });
-    expect(ran.mdadm.map(assembled)).toEqual([true]);
+  test("starts a complete array immediately and silently, by UUID", () => {
+    const result = machine({ members: 2 })("assemble", "30");
+    expect(result).toMatchObject({ status: 0, stdout: "" });
+    expect(result.mdadm.map(isAssembleCall)).toEqual([true]);
   });
 
-  test("a member that is late is waited for", () => {
-    const ran = machine({ members: 1, trickle: true })("assemble", "30");
-    expect(ran).toMatchObject({ status: 0, stdout: "" });
-    expect(ran.mdadm.length).toBe(1);
+  test("waits for a late member", () => {
+    const result = machine({ members: 1, trickle: true })("assemble", "30");
+    expect(result).toMatchObject({ status: 0, stdout: "" });
+    expect(result.mdadm.length).toBe(1);
   });
 
-  test("one member gone for good: started degraded after the time limit, and said", () => {
-    const ran = machine({ members: 1 })("assemble");
-    expect(ran).toMatchObject({ status: 0, stdout: "array data is DEGRADED: started with 1 of 2 members\n" });
-    expect(ran.mdadm.map(assembled)).toEqual([true]);
+  test("starts the array degraded after the timeout if a member is missing, and reports it", () => {
+    const result = machine({ members: 1 })("assemble");
+    expect(result).toMatchObject({ status: 0, stdout: "array data is DEGRADED: started with 1 of 2 members\n" });
+    expect(result.mdadm.map(isAssembleCall)).toEqual([true]);
   });
 
-  test("a spare gone for good: the array is started after the same limit, and is not called degraded", () => {
-    const ran = machine({ members: 1, degraded: 0 })("assemble");
-    expect(ran).toMatchObject({ status: 0, stdout: "array data lacks a spare: started with 1 of 2 members\n" });
-    expect(ran.mdadm.map(assembled)).toEqual([true]);
+  test("starts the array after the timeout if a spare is missing, and does not call it degraded", () => {
+    const result = machine({ members: 1, degraded: 0 })("assemble");
+    expect(result).toMatchObject({ status: 0, stdout: "array data lacks a spare: started with 1 of 2 members\n" });
+    expect(result.mdadm.map(isAssembleCall)).toEqual([true]);
   });
 
-  test("what an array is called in the kernel, and its disks, decides nothing: only its UUID is asked for", () => {
+  test("identifies the array by UUID only, never by kernel name", () => {
     const [line = ""] = machine({ members: 2 })("assemble").mdadm;
     expect(line).not.toMatch(/\/dev\/md\d/);
     expect(arrayPath(uuid)).toBe(`/dev/disk/by-id/md-uuid-${uuid}`);
   });
 
-  test("mdadm crashed over somebody else's metadata while it searched: it is given the devices of our UUID alone", () => {
+  test("passes only the array's own members, because mdadm can crash on foreign metadata", () => {
     const [line = ""] = machine({ members: 2 })("assemble").mdadm;
     expect(line.split(" --run ")[1]).toBe("/dev/vd0 /dev/vd1");
-    // Without any there is nothing to be searched for.
+    // With no members present, mdadm is not run at all.
     const none = machine({ members: 0 })("assemble");
     expect([none.mdadm, none.stdout]).toEqual([[], "array data could not be started, 0 of 2 members are here\n"]);
   });
 
-  test("an array that can't start is a failure that says how many members are here", () => {
-    const ran = machine({ members: 1, canStart: false })("assemble");
-    expect(ran).toMatchObject({ status: 1, stdout: "array data could not be started, 1 of 2 members are here\n" });
+  test("fails and reports the member count if the array cannot start", () => {
+    const result = machine({ members: 1, canStart: false })("assemble");
+    expect(result).toMatchObject({ status: 1, stdout: "array data could not be started, 1 of 2 members are here\n" });
   });
 
-  test("the array after one that md refused ran, and was never mounted: udev catches up between them", () => {
+  test("waits for udev after a failed array, so that the next one can be mounted", () => {
     expect(machine({ members: 2, canStart: false })("assemble").mdadm.at(-1)).toBe("udevadm settle");
   });
 
-  test("one that runs is left alone", () => {
+  test("leaves a running array alone", () => {
     expect(machine({ members: 2, running: true })("assemble").mdadm).toEqual([]);
   });
 });
 
-test("arrays detached: a pulled disk is failed in an array that runs, nothing is done to one that does not", () => {
+test("arrays detached: fails a pulled disk in a running array, and ignores a stopped array", () => {
   expect(machine({ members: 2, running: true })("detached").mdadm).toEqual([
     "/dev/md127 --fail detached --remove detached",
   ]);
   expect(machine({ members: 2 })("detached").mdadm).toEqual([]);
 });
 
-describe("the tree that is laid over the image", () => {
-  test("mdadm.conf assembles nothing, and has the line that saves it from the initramfs hook", () => {
+describe("the storage files in the image", () => {
+  test("mdadm.conf assembles nothing, and has the ARRAY line that stops the initramfs hook from replacing it", () => {
     const config = readFileSync(join(tree, "etc/mdadm/mdadm.conf"), "utf8");
     for (const line of ["HOMEHOST <none>", "AUTO -all"]) expect(config.split("\n")).toContain(line);
     expect(config).toMatch(/^ARRAY <ignore> /m);
   });
 
-  test("vendor rules are overridden by empty regular files, for the hook does not see links", () => {
+  test("vendor rules are masked by empty regular files, because the hook ignores symlinks", () => {
     const rules = join(tree, "etc/udev/rules.d");
     const names = readdirSync(rules);
     expect(names).toContain("64-md-raid-assembly.rules");
@@ -154,7 +157,7 @@ describe("the tree that is laid over the image", () => {
     }
   });
 
-  test("scripts are executable, and the shell can read them", () => {
+  test("scripts are executable and have valid shell syntax", () => {
     for (const name of readdirSync(join(tree, "usr/lib/corium"))) {
       const path = join(tree, "usr/lib/corium", name);
       expect(lstatSync(path).mode & 0o111).toBe(0o111);

@@ -1,4 +1,4 @@
-/** Starts an array as a person has confirmed it. */
+/** Starts an array according to a plan that an operator has confirmed. */
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -8,11 +8,12 @@ import { assembleArray } from "./run-steps.ts";
 import type { StartPlan } from "./start.ts";
 import { writeKernelValue } from "../lib/files/write.ts";
 
-const DIRTY_DEGRADED = "/sys/module/md_mod/parameters/start_dirty_degraded";
+const DIRTY_DEGRADED_PATH = "/sys/module/md_mod/parameters/start_dirty_degraded";
 
 /**
- * The kernel's refusal is lifted for this one call. Not `mdadm --force`: that passes stale members off as current when
- * too few are, and marks the array clean, so that the parity which a RAID 6 has left is not synchronised.
+ * Starts an array, allowing a dirty and degraded start for this one call if the plan needs it. It avoids `mdadm
+ * --force`, which treats stale members as current when too few are left, and marks the array clean so that the
+ * remaining parity of a RAID 6 is never resynced.
  */
 export async function startArray(
   host: Host,
@@ -28,16 +29,19 @@ export async function startArray(
   return started.ok ? forbidden : started;
 }
 
-/** For a daemon that begins: the one before it may have ended in the middle of a start. */
+/**
+ * Turns `start_dirty_degraded` off again. The daemon calls this at startup, in case its predecessor died in the middle
+ * of a forced start.
+ */
 export async function restoreRefusal(host: Host): Promise<Result<void, AppError>> {
-  const now = await host.files.readText(DIRTY_DEGRADED);
-  return now.ok && now.value.trim() !== "0" ? setDirtyDegraded(host, "0") : ok(undefined);
+  const current = await host.files.readText(DIRTY_DEGRADED_PATH);
+  return current.ok && current.value.trim() !== "0" ? setDirtyDegraded(host, "0") : ok(undefined);
 }
 
 async function setDirtyDegraded(host: Host, value: "0" | "1"): Promise<Result<void, AppError>> {
-  const written = await writeKernelValue(host, DIRTY_DEGRADED, value);
+  const written = await writeKernelValue(host, DIRTY_DEGRADED_PATH, value);
   if (written.ok) return written;
-  return fail("md-parameter", `${DIRTY_DEGRADED} could not be set to ${value}`, {
+  return fail("md-parameter", `${DIRTY_DEGRADED_PATH} could not be set to ${value}`, {
     details: [written.error],
     hint: "restart the node",
   });

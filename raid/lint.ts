@@ -3,7 +3,10 @@ import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import { hasParityLog } from "./argv.ts";
 
-/** What is wrong, or lossy, with these disks as one array; `members` in the order declared, spares apart. */
+/**
+ * Reports errors and wasted capacity when these disks form one array. `members` is in declared order and excludes the
+ * spares.
+ */
 export function lintArray(
   spec: RaidSpec,
   field: string,
@@ -24,27 +27,28 @@ export function lintArray(
     });
   }
   const sizes = members.map((disk) => disk.sizeBytes);
-  const least = Math.min(...sizes);
-  const lost = sizes.reduce((sum, size) => sum + size - least, 0);
-  // RAID 0 over unequal members makes zones and uses all of it, but is as fast as the lone disk at its end.
-  if (members.length > 0 && lost > 0) {
+  const smallestBytes = Math.min(...sizes);
+  const wastedBytes = sizes.reduce((sum, size) => sum + size - smallestBytes, 0);
+  // RAID 0 uses all the space of unequal members by creating zones, but its last zone is only as fast as the disks that
+  // remain there.
+  if (members.length > 0 && wastedBytes > 0) {
     findings.push({
       severity: "warning",
       code: "unequal-sizes",
       path,
       message:
         spec.level === 0
-          ? `the members of array ${spec.name} differ in size: the last ${lost} bytes are not striped over all of them`
-          : `the members of array ${spec.name} differ in size: ${lost} bytes are lost`,
+          ? `the members of array ${spec.name} differ in size: the last ${wastedBytes} bytes are not striped over all of them`
+          : `the members of array ${spec.name} differ in size: ${wastedBytes} bytes are lost`,
     });
   }
-  for (const [at, spare] of spares.entries()) {
-    if (spare.sizeBytes >= least) continue;
+  for (const [index, spare] of spares.entries()) {
+    if (spare.sizeBytes >= smallestBytes) continue;
     findings.push({
       severity: "error",
       code: "spare-too-small",
-      path: `${field}.spares[${at}]`,
-      message: `spare ${spare.path} has ${spare.sizeBytes} bytes, the smallest member ${least}`,
+      path: `${field}.spares[${index}]`,
+      message: `spare ${spare.path} has ${spare.sizeBytes} bytes, the smallest member ${smallestBytes}`,
       hint: "take a spare at least as large as the smallest member: mdadm would refuse it",
     });
   }

@@ -3,7 +3,7 @@ import type { DiskIdentity } from "../lib/core/disk.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import type { StepBase } from "../lib/core/step.ts";
 
-/** A member as a step names it: the path of this boot, and the disk that must be found behind it. */
+/** An array member in a step: its device path in this boot, and the identity of the disk that must be at that path. */
 export interface RaidMember {
   readonly path: string;
   readonly identity: DiskIdentity;
@@ -13,15 +13,15 @@ export interface RaidCreateStep extends StepBase {
   readonly kind: "raid:create";
   readonly name: string;
   readonly level: RaidLevel;
-  /** 8:8:8:8 with colons, chosen beforehand. */
+  /** The array UUID in mdadm's colon-separated format, chosen at planning time. */
   readonly uuid: string;
-  /** In the order declared. */
+  /** The members, in the order the document declares them. */
   readonly members: readonly RaidMember[];
   readonly spares: readonly RaidMember[];
   readonly destroys: readonly DiskIdentity[];
 }
 
-/** Starts an array that is there already. */
+/** Starts an existing array. */
 export interface RaidAssembleStep extends StepBase {
   readonly kind: "raid:assemble";
   readonly name: string;
@@ -29,13 +29,13 @@ export interface RaidAssembleStep extends StepBase {
   readonly members: readonly RaidMember[];
 }
 
-/** Records the array for the next boots: nothing else is assembled then. */
+/** Records the array so that later boots assemble it. Unrecorded arrays are never assembled. */
 export interface RaidConfigStep extends StepBase {
   readonly kind: "raid:config";
   readonly files: readonly RenderedFile[];
 }
 
-/** One disk more in an array that runs. */
+/** Adds a disk to a running array. */
 export interface RaidAddStep extends StepBase {
   readonly kind: "raid:add";
   readonly name: string;
@@ -44,17 +44,17 @@ export interface RaidAddStep extends StepBase {
   readonly destroys: readonly DiskIdentity[];
 }
 
-/** Until the array no longer needs the member that goes. */
+/** Waits until the rebuild finishes and the array no longer needs the old member. */
 export interface RaidRebuildStep extends StepBase {
   readonly kind: "raid:rebuild";
   readonly name: string;
   readonly uuid: string;
   readonly member: RaidMember;
-  /** The disk that goes, while it is still there. */
+  /** The disk being replaced, if it is still present. */
   readonly leaving?: RaidMember;
 }
 
-/** A disk that is no member any more forgets that it was one. */
+/** Erases the md superblock from a disk that has left the array. */
 export interface RaidRetireStep extends StepBase {
   readonly kind: "raid:retire";
   readonly name: string;
@@ -67,10 +67,10 @@ export type RaidReplaceStep = RaidAddStep | RaidRebuildStep | RaidRetireStep;
 
 export type RaidStep = RaidCreateStep | RaidAssembleStep | RaidConfigStep;
 
-/** `mdadm --detail --export`. */
+/** The parsed output of `mdadm --detail --export`. */
 export interface ArrayDetail {
   readonly uuid?: string;
-  /** Without the homehost. */
+  /** The array name without the homehost prefix. */
   readonly name?: string;
   readonly level?: string;
   readonly expected?: number;
@@ -80,13 +80,13 @@ export interface ArrayDetail {
 
 /** One array of `/proc/mdstat`. */
 export interface MdstatArray {
-  /** `md127`. */
+  /** The kernel name, for example `md127`. */
   readonly device: string;
   readonly isActive: boolean;
-  /** The array runs, but too few of its members do: whatever is written to it fails. */
+  /** True if the array is started but has too few working members, so every write fails. */
   readonly isBroken: boolean;
   readonly isReadOnly: boolean;
-  /** Until its first write, as each array is after its start. */
+  /** True until the first write. Every array starts in this state. */
   readonly isAutoReadOnly: boolean;
   readonly level?: string;
   readonly members: readonly { readonly device: string; readonly isFailed: boolean; readonly isSpare: boolean }[];

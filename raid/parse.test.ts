@@ -6,14 +6,14 @@ import { parseDetailExport, parseMdstat } from "./parse.ts";
 import type { ArrayReport, RunningArray } from "./report.ts";
 import { reportArrays } from "./report.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const sample = (name: string): string => readFileSync(join(import.meta.dir, "testdata", name), "utf8");
 const mdstat = (name: string) => parseMdstat(sample(`mdstat-${name}.txt`));
 
 describe("parseMdstat", () => {
-  test("healthy, degraded, none", () => {
+  test("parses healthy and degraded arrays, and an empty list", () => {
     expect(mdstat("none")).toEqual([]);
     expect(mdstat("healthy").map((array) => [array.device, array.expected, array.active])).toEqual([
       ["md125", 2, 2],
@@ -30,7 +30,7 @@ describe("parseMdstat", () => {
     ]);
   });
 
-  test("a rebuild shows how far it is, a resync that waits shows none", () => {
+  test("reports progress for a rebuild, but not for a pending resync", () => {
     expect(mdstat("recovering")[0]).toMatchObject({ action: "recovery", progressPercent: 29.3 });
     const pending = parseMdstat(
       "md0 : active (auto-read-only) raid1 vdc[1] vdb[0]\n      1 blocks super 1.2 [2/2] [UU]\n      \tresync=PENDING\n\nunused devices: <none>\n",
@@ -53,13 +53,13 @@ describe("parseMdstat", () => {
     ]);
   });
 
-  test("any text at all", () => {
+  test("never throws, whatever the input", () => {
     fc.assert(fc.property(fc.string(), (text) => void [parseMdstat(text), parseDetailExport(text)]));
   });
 });
 
-describe("parseDetailExport", () => {
-  test("a removed member has no line, the expected count stays", () => {
+describe("parseMdadmDetailExport", () => {
+  test("omits a removed member but keeps the expected count", () => {
     expect(parseDetailExport(sample("mdadm-detail-export-hotplug-removed-s.txt"))).toEqual({
       uuid: "50e47d1c:a3c1d44c:ccc09941:406317d3",
       name: "s",
@@ -70,7 +70,7 @@ describe("parseDetailExport", () => {
   });
 });
 
-describe("reportArrays", () => {
+describe("buildArrayReports", () => {
   const running = (name: string, more: Partial<RunningArray> = {}): RunningArray[] =>
     mdstat(name).map((array) => ({
       mdstat: array,
@@ -81,7 +81,7 @@ describe("reportArrays", () => {
   const short = (reports: readonly ArrayReport[]): string[] =>
     reports.map((each) => `${each.name} ${each.state} ${each.active}/${each.expected}`);
 
-  test("states and counts", () => {
+  test("reports each array's state and member counts", () => {
     expect(short(reportArrays([], running("healthy")))).toEqual([
       "md125 healthy 2/2",
       "md126 healthy 2/2",
@@ -101,18 +101,18 @@ describe("reportArrays", () => {
     });
   });
 
-  test("an idle mirror does not notice a pulled disk, its report does", () => {
+  test("reports a pulled disk that the idle mirror has not noticed yet", () => {
     const [first] = running("healthy", { detached: ["sdc"] });
     if (first === undefined) throw new Error("no array");
     expect(short(reportArrays([], [first]))).toEqual(["md125 degraded 1/2"]);
   });
 
-  test("our own array that does not run is missing, not absent from the report", () => {
+  test("reports a recorded array that is not running as missing", () => {
     const wanted = { name: "data", uuid: "1:2:3:4", level: "raid1", memberCount: 2 };
     expect(short(reportArrays([wanted], []))).toEqual(["data missing 0/2"]);
   });
 
-  test("a failed array was shown as missing and without its disks: the kernel calls it broken", () => {
+  test("reports an array that the kernel calls broken as failed, with its members", () => {
     const [found] = parseMdstat(
       "md127 : broken (read-only) raid1 vdb[0] vdc[1](F)\n      97280 blocks super 1.2 [2/1] [U_]\n",
     );
@@ -132,7 +132,7 @@ describe("reportArrays", () => {
     ]);
   });
 
-  test("broken when both members are gone; RAID 0 fails with its first", () => {
+  test("reports a mirror as failed when it is broken, and RAID 0 when one member is gone", () => {
     expect(short(reportArrays([], running("degraded", { arrayState: "broken" })))).toEqual(["md127 failed 1/2"]);
     const [raid0] = parseMdstat("md0 : active raid0 vdb[0] vdc[1]\n      1 blocks super 1.2 512k chunks\n");
     if (raid0 === undefined) throw new Error("no array");

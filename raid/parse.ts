@@ -1,11 +1,14 @@
 import type { ArrayDetail, MdstatArray } from "./model.ts";
 
-/** `mdadm --detail --export`. A removed member has no line: what is missing is `expected` minus the roles. */
+/**
+ * Parses `mdadm --detail --export`. Removed members are not listed, so the number missing is `expected` minus the
+ * members with a role.
+ */
 export function parseDetailExport(stdout: string): ArrayDetail {
   const values = new Map<string, string>();
   for (const line of stdout.split("\n")) {
-    const at = line.indexOf("=");
-    if (at > 0) values.set(line.slice(0, at), line.slice(at + 1).trim());
+    const separator = line.indexOf("=");
+    if (separator > 0) values.set(line.slice(0, separator), line.slice(separator + 1).trim());
   }
   const members: { path: string; role: number | "spare" }[] = [];
   for (const [key, role] of values) {
@@ -27,10 +30,10 @@ export function parseDetailExport(stdout: string): ArrayDetail {
   };
 }
 
-/** `MD_UUID` of `mdadm --examine --export`: whose member a device is. */
+/** Returns the UUID of the array that a device belongs to, from the output of `mdadm --examine --export`. */
 export const parseExamineUuid = (stdout: string): string | undefined => /^MD_UUID=([0-9a-f:]{35})$/m.exec(stdout)?.[1];
 
-/** `/proc/mdstat`: one line per array and indented ones about it. */
+/** Parses `/proc/mdstat`, which has one header line per array followed by indented detail lines. */
 export function parseMdstat(text: string): readonly MdstatArray[] {
   const arrays: MdstatArray[] = [];
   let current: { head: string; body: string } | undefined;
@@ -60,7 +63,7 @@ function parseArray(head: string, body: string): MdstatArray | undefined {
   const counts = /\[(\d+)\/(\d+)\]/.exec(body);
   const action = /\b(recovery|resync|reshape|check)\s*=\s*([\d.]+)%/.exec(body);
   const pending = /\b(recovery|resync)\s*=\s*(?:PENDING|DELAYED)/.exec(body);
-  const doing = (action ?? pending)?.[1] as MdstatArray["action"];
+  const syncAction = (action ?? pending)?.[1] as MdstatArray["action"];
   return {
     device,
     // For an array that has failed, newer kernels say `broken` in place of `active`.
@@ -79,7 +82,7 @@ function parseArray(head: string, body: string): MdstatArray | undefined {
       })),
     ...(level === undefined ? {} : { level }),
     ...(counts === null ? {} : { expected: Number(counts[1]), active: Number(counts[2]) }),
-    ...(doing === undefined ? {} : { action: doing }),
+    ...(syncAction === undefined ? {} : { action: syncAction }),
     ...(action === null ? {} : { progressPercent: Number(action[2]) }),
   };
 }

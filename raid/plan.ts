@@ -5,19 +5,19 @@ import { renderArrayConfig } from "./render.ts";
 
 export const levelName = (level: number): string => `raid${level}`;
 
-const member = (disk: Disk): RaidMember => ({ path: disk.path, identity: disk.identity });
+const toRaidMember = (disk: Disk): RaidMember => ({ path: disk.path, identity: disk.identity });
 
-/** The array of this UUID that is on the disks, whole or in part. */
+/** Finds the array with this UUID on the disks, even if it is incomplete. */
 export const findArray = (inventory: Inventory, uuid: string): MdArray | undefined =>
   inventory.arrays.find((array) => array.uuid === uuid);
 
-/** Which of the disks carry no superblock of this array. */
+/** Returns the disks that have no superblock of this array. */
 export const disksWithout = (array: MdArray, disks: readonly Disk[]): readonly Disk[] =>
   disks.filter((disk) => !array.memberPaths.includes(disk.path));
 
 /**
- * An array that no record of ours names, but that can only be ours: name, level, the exact set of members and the
- * label of the filesystem on it all match. Anything less is somebody's data.
+ * Finds an unrecorded array that can only be ours, because its name, level, exact member set and filesystem label all
+ * match. Any weaker match is treated as foreign data.
  */
 export const findOurArray = (
   spec: RaidSpec,
@@ -26,7 +26,7 @@ export const findOurArray = (
   inventory: Inventory,
 ): MdArray | undefined => findArrayWith(spec, { type: spec.filesystem, label }, disks, inventory);
 
-/** By name, level, exact members, and what is in it. */
+/** Finds an array by its name, level and exact member set, and by the type and label of its content. */
 export function findArrayWith(
   spec: RaidSpec,
   { type, label }: { readonly type: string; readonly label: string },
@@ -60,8 +60,8 @@ export function createStep(
     name: spec.name,
     level: spec.level,
     uuid,
-    members: members.map(member),
-    spares: spares.map(member),
+    members: members.map(toRaidMember),
+    spares: spares.map(toRaidMember),
     destroys: [...members, ...spares].map((disk) => disk.identity),
   };
 }
@@ -73,7 +73,7 @@ export function assembleStep(name: string, uuid: string, disks: readonly Disk[])
     title: `start array ${name}`,
     name,
     uuid,
-    members: disks.map(member),
+    members: disks.map(toRaidMember),
   };
 }
 

@@ -2,13 +2,16 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 
 export interface RecordedArray {
   readonly name: string;
-  /** 8:8:8:8 with colons. */
+  /** The array UUID in mdadm's format: four groups of eight hex digits, separated by colons. */
   readonly uuid: string;
-  /** Members and spares; the boot waits for all of them, for a bounded time. */
+  /** The number of members and spares. The boot waits for all of them, up to a timeout. */
   readonly memberCount: number;
 }
 
-/** The one file that makes an array start at boot; `corium-arrays.service` reads both of its lines. */
+/**
+ * Renders the file that makes an array start at boot. `corium-arrays.service` reads both the member count and the ARRAY
+ * line.
+ */
 export function renderArrayConfig(array: RecordedArray): RenderedFile {
   return {
     path: `/etc/mdadm/mdadm.conf.d/corium-${array.name}.conf`,

@@ -1,4 +1,4 @@
-/** Carries out the steps that put one disk in the place of another. The array stays mounted throughout. */
+/** Executes the steps that replace one disk in an array. The array stays mounted throughout. */
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -35,45 +35,46 @@ export const replaceExecutors: Executors<RaidReplaceStep> = {
   },
 };
 
-async function find(host: Host, step: RaidReplaceStep): Promise<Result<RunningArray, AppError>> {
+async function findWorkingArray(host: Host, step: RaidReplaceStep): Promise<Result<RunningArray, AppError>> {
   const found = (await readRunning(host)).find((each) => each.detail.uuid === step.uuid && isWorking(each));
   return found === undefined ? fail("array-gone", `array ${step.name} does not run any more`) : ok(found);
 }
 
 type Membership = "absent" | "failed" | "spare" | "rebuilding" | "active";
 
-function membership({ mdstat, slots, detached }: RunningArray, path: string): Membership {
+function getMembership({ mdstat, slots, detached }: RunningArray, path: string): Membership {
   const name = path.replace("/dev/", "");
   const member = mdstat.members.find(({ device }) => device === name);
   if (member === undefined) return "absent";
-  const seen = slots?.get(name);
-  const flags = seen?.state.split(",") ?? [];
+  const sysfsState = slots?.get(name);
+  const flags = sysfsState?.state.split(",") ?? [];
   if (member.isFailed || flags.includes("faulty") || detached.includes(name)) return "failed";
   if (flags.includes("in_sync")) return "active";
-  return seen === undefined || seen.slot === "none" ? "spare" : "rebuilding";
+  return sysfsState === undefined || sysfsState.slot === "none" ? "spare" : "rebuilding";
 }
 
 async function checkAdded(step: RaidAddStep, host: Host): Promise<Result<StepState, AppError>> {
-  const array = await find(host, step);
+  const array = await findWorkingArray(host, step);
   if (!array.ok) return array;
-  const now = membership(array.value, step.member.path);
-  return ok(now === "absent" || now === "failed" ? "todo" : "done");
+  const state = getMembership(array.value, step.member.path);
+  return ok(state === "absent" || state === "failed" ? "todo" : "done");
 }
 
 async function add(step: RaidAddStep, host: Host): Promise<Result<void, AppError>> {
-  const array = await find(host, step);
+  const array = await findWorkingArray(host, step);
   if (!array.ok) return array;
   const path = `/dev/${array.value.mdstat.device}`;
   const { member } = step;
-  // Members that are gone or broken leave their places; there may be none, and that is no failure.
-  for (const who of ["detached", "failed"])
-    await mdadm(host, [path, ...(who === "detached" ? ["--fail", who] : []), "--remove", who]);
+  // Remove detached and failed members to free their slots. There may be none, so errors are ignored.
+  for (const selector of ["detached", "failed"])
+    await mdadm(host, [path, ...(selector === "detached" ? ["--fail", selector] : []), "--remove", selector]);
   if (array.value.mdstat.isAutoReadOnly) {
     const writable = await mdadm(host, ["--readwrite", path]);
     if (!writable.ok) return writable;
   }
-  // Power was lost after the superblock was written: mdadm would take it for a member that it can't take back.
-  if ((await ownerOf(host, member.path)) === step.uuid) {
+  // If power was lost after the superblock was written, mdadm would treat the disk as a former member that it cannot
+  // re-add.
+  if ((await readArrayUuid(host, member.path)) === step.uuid) {
     const cleared = await mdadm(host, ["--zero-superblock", member.path]);
     if (!cleared.ok) return cleared;
   }
@@ -81,33 +82,34 @@ async function add(step: RaidAddStep, host: Host): Promise<Result<void, AppError
 }
 
 async function checkRebuilt(step: RaidRebuildStep, host: Host): Promise<Result<StepState, AppError>> {
-  const array = await find(host, step);
+  const array = await findWorkingArray(host, step);
   if (!array.ok) return array;
   return ok(isRebuilt(step, array.value) ? "done" : "todo");
 }
 
 function isRebuilt({ member, leaving }: RaidRebuildStep, array: RunningArray): boolean {
-  const now = membership(array, member.path);
-  const isGone = leaving === undefined || membership(array, leaving.path) === "absent";
+  const state = getMembership(array, member.path);
+  const isGone = leaving === undefined || getMembership(array, leaving.path) === "absent";
   const { expected, active } = array.mdstat;
-  // A spare is what it stays when nobody is missing.
+  // The new disk stays a spare if no member is missing.
   const isIdleSpare =
-    now === "spare" && expected !== undefined && expected === active && array.mdstat.action === undefined;
-  return isGone && (now === "active" || isIdleSpare);
+    state === "spare" && expected !== undefined && expected === active && array.mdstat.action === undefined;
+  return isGone && (state === "active" || isIdleSpare);
 }
 
 async function rebuild(step: RaidRebuildStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   const { name, member, leaving } = step;
   for (;;) {
-    const array = await find(host, step);
+    const array = await findWorkingArray(host, step);
     if (!array.ok) return array;
     const path = `/dev/${array.value.mdstat.device}`;
-    const now = membership(array.value, member.path);
+    const now = getMembership(array.value, member.path);
     if (now === "absent" || now === "failed") {
       const hint = "the array is as it was before, or degraded: look at `cctl status`, and take another disk";
       return fail("member-failed", `the new disk ${member.path} of array ${name} is ${now}`, { hint });
     }
-    // While a check runs md gives the new disk no slot, and its progress would be told as the rebuild's.
+    // Stop a running check. md gives the new disk no slot during one, and its progress would be reported as rebuild
+    // progress.
     if (array.value.mdstat.action === "check") {
       const stopped = await stopCheck(host, array.value.mdstat.device);
       if (!stopped.ok) return stopped;
@@ -115,8 +117,8 @@ async function rebuild(step: RaidRebuildStep, { host, report }: StepContext): Pr
       continue;
     }
     if (leaving !== undefined) {
-      const stands = membership(array.value, leaving.path);
-      const settled = await dismiss(host, path, { member, leaving, now, stands });
+      const stands = getMembership(array.value, leaving.path);
+      const settled = await advanceReplacement(host, path, { member, leaving, now, stands });
       if (!settled.ok) return settled;
     }
     if (isRebuilt(step, array.value)) return ok(undefined);
@@ -126,25 +128,31 @@ async function rebuild(step: RaidRebuildStep, { host, report }: StepContext): Pr
   }
 }
 
-/** The old disk serves until the new one has all that it has: no moment without its redundancy. */
-async function dismiss(
+/**
+ * Starts the replacement, or removes the old disk once it is no longer needed. The old disk stays active until the new
+ * one is in sync, so redundancy is never reduced.
+ */
+async function advanceReplacement(
   host: Host,
   path: string,
-  at: {
+  options: {
     readonly member: { readonly path: string };
     readonly leaving: { readonly path: string };
     readonly now: Membership;
     readonly stands: Membership;
   },
 ): Promise<Result<void, AppError>> {
-  const { member, leaving, now, stands } = at;
+  const { member, leaving, now, stands } = options;
   if (stands === "active" && now === "spare")
     return mdadm(host, [path, "--replace", leaving.path, "--with", member.path]);
   if (stands === "failed" || stands === "spare") return mdadm(host, [path, "--remove", leaving.path]);
   return ok(undefined);
 }
 
-/** A disk that has just left an array is probed by udev, and mdadm opens it exclusively. */
+/**
+ * Clears the old disk's superblock. It retries because udev probes a disk that has just left an array, and mdadm needs
+ * exclusive access.
+ */
 async function retire(step: RaidRetireStep, host: Host): Promise<Result<void, AppError>> {
   for (let attempt = 1; ; attempt += 1) {
     const cleared = await mdadm(host, ["--zero-superblock", step.member.path]);
@@ -154,10 +162,10 @@ async function retire(step: RaidRetireStep, host: Host): Promise<Result<void, Ap
 }
 
 async function checkRetired(step: RaidRetireStep, host: Host): Promise<Result<StepState, AppError>> {
-  return ok((await ownerOf(host, step.member.path)) === step.uuid ? "todo" : "done");
+  return ok((await readArrayUuid(host, step.member.path)) === step.uuid ? "todo" : "done");
 }
 
-async function ownerOf(host: Host, path: string): Promise<string | undefined> {
+async function readArrayUuid(host: Host, path: string): Promise<string | undefined> {
   const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
   return examined.exitCode === 0 ? parseExamineUuid(examined.stdout) : undefined;
 }

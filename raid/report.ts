@@ -2,7 +2,7 @@ import type { DiskIdentity } from "../lib/core/disk.ts";
 import { sameDisk } from "../lib/core/disk.ts";
 import type { ArrayDetail, MdstatArray } from "./model.ts";
 
-/** `NodeAnswer.storage.arrays[]`. */
+/** One entry of `NodeAnswer.storage.arrays[]`. */
 export interface ArrayReport {
   readonly name: string;
   readonly level: string;
@@ -11,11 +11,14 @@ export interface ArrayReport {
   readonly active: number;
   readonly expected: number;
   readonly progressPercent?: number;
-  /** Those that run by role, then spares, then what is broken, then what of ours is not there at all. */
+  /** Active members come first, in role order, followed by spares, failed members and missing recorded disks. */
   readonly members: readonly ArrayMember[];
 }
 
-/** `1 of 2 members`. An array that does not run may not tell how many it should have: then `expected` is 0. */
+/**
+ * Formats a count such as `1 of 2 members`. `expected` is 0 if a stopped array does not report how many members it
+ * should have.
+ */
 export const countMembers = ({ active, expected }: Pick<ArrayReport, "active" | "expected">): string =>
   expected === 0 ? "no active member" : `${active} of ${expected} members`;
 
@@ -33,11 +36,16 @@ export type MemberState = "active" | "rebuilding" | "spare" | "failed" | "detach
 export interface RunningArray {
   readonly mdstat: MdstatArray;
   readonly detail: ArrayDetail;
-  /** `/sys/block/mdN/md/array_state`; `broken` when the last member is gone too. */
+  /** The content of `/sys/block/mdN/md/array_state`. It is `broken` once the last member is gone. */
   readonly arrayState?: string;
-  /** Kernel names of members whose device is gone: an idle array does not notice a pulled disk by itself. */
+  /**
+   * The kernel names of members whose device has disappeared. An idle array does not notice a pulled disk by itself.
+   */
   readonly detached: readonly string[];
-  /** By kernel name, of `/sys/block/mdN/md/dev-NAME`: `state` is a list, `slot` a number or `none`. */
+  /**
+   * The values in `/sys/block/mdN/md/dev-NAME`, by kernel name. `state` is a comma-separated list, and `slot` is a
+   * number or `none`.
+   */
   readonly slots?: ReadonlyMap<string, { readonly state: string; readonly slot: string }>;
 }
 
@@ -46,38 +54,41 @@ export interface WantedArray {
   readonly uuid: string;
   readonly level?: string;
   readonly memberCount?: number;
-  /** As recorded: members and spares. */
+  /** The recorded members and spares. */
   readonly disks?: readonly DiskIdentity[];
 }
 
-/** Which disk stands behind a kernel name now. */
+/** Maps each kernel name to the identity of the disk that currently has it. */
 export type Identities = ReadonlyMap<string, DiskIdentity>;
 
-const nobody: Identities = new Map();
+const noIdentities: Identities = new Map();
 
-/** Ours first, in the order given, also when they are not there; then whatever else runs. */
+/**
+ * Reports the node's own arrays first, in the given order and even if they are missing, followed by any other running
+ * arrays.
+ */
 export function reportArrays(
   wanted: readonly WantedArray[],
   running: readonly RunningArray[],
-  identities: Identities = nobody,
+  identities: Identities = noIdentities,
 ): readonly ArrayReport[] {
   const ours = wanted.map((array): ArrayReport => {
     const found = running.find((each) => each.detail.uuid === array.uuid);
-    if (found !== undefined) return reportArray(found, array.name, identities, array.disks);
+    if (found !== undefined) return buildArrayReport(found, array.name, identities, array.disks);
     return {
       name: array.name,
       level: array.level ?? "",
       state: "missing",
       active: 0,
       expected: array.memberCount ?? 0,
-      members: missingOf(array.disks, []),
+      members: listMissingMembers(array.disks, []),
     };
   });
   const others = running.filter((each) => !wanted.some((array) => array.uuid === each.detail.uuid));
-  return [...ours, ...others.map((each) => reportArray(each, each.detail.name ?? each.mdstat.device, identities))];
+  return [...ours, ...others.map((each) => buildArrayReport(each, each.detail.name ?? each.mdstat.device, identities))];
 }
 
-function reportArray(
+function buildArrayReport(
   running: RunningArray,
   name: string,
   identities: Identities,
@@ -88,9 +99,10 @@ function reportArray(
     (member) => !member.isFailed && !member.isSpare && !detached.includes(member.device),
   ).length;
   const expected = detail.expected ?? mdstat.expected ?? mdstat.members.length;
-  // A member being rebuilt is listed but not counted in `[2/1]`; a detached one is counted but not there.
+  // mdstat lists a rebuilding member but does not count it in `[2/1]`, and still counts a detached one, so take the
+  // lower number.
   const active = Math.min(working, mdstat.active ?? working);
-  const state = stateOf(mdstat, arrayState, active, expected);
+  const state = getArrayState(mdstat, arrayState, active, expected);
   return {
     name,
     level: mdstat.level ?? detail.level ?? "",
@@ -98,45 +110,48 @@ function reportArray(
     active,
     expected,
     ...(mdstat.progressPercent === undefined ? {} : { progressPercent: mdstat.progressPercent }),
-    members: membersOf(running, identities, recorded),
+    members: listMembers(running, identities, recorded),
   };
 }
 
-/** Started, and able to take writes. */
+/** Returns true if the array is started and has not failed. */
 export const isWorking = ({ mdstat, arrayState }: Pick<RunningArray, "mdstat" | "arrayState">): boolean =>
   mdstat.isActive && !mdstat.isBroken && arrayState !== "broken";
 
-const order: readonly MemberState[] = ["active", "rebuilding", "spare", "failed", "detached", "missing"];
+const memberStateOrder: readonly MemberState[] = ["active", "rebuilding", "spare", "failed", "detached", "missing"];
 
-function membersOf(
+function listMembers(
   running: RunningArray,
   identities: Identities,
   recorded: readonly DiskIdentity[] | undefined,
 ): readonly ArrayMember[] {
-  const here = running.mdstat.members.map((member): ArrayMember => {
+  const listed = running.mdstat.members.map((member): ArrayMember => {
     const state = memberState(running, member);
     const slot = Number(running.slots?.get(member.device)?.slot);
     const role = running.detail.members.find(({ path }) => path === `/dev/${member.device}`)?.role;
-    // A name that was let go may belong to another disk by now.
+    // The kernel name of a detached disk may already belong to another disk.
     const serial = state === "detached" ? undefined : identities.get(member.device)?.serial;
-    const hasRole = Number.isInteger(slot) ? slot : typeof role === "number" ? role : undefined;
+    const roleNumber = Number.isInteger(slot) ? slot : typeof role === "number" ? role : undefined;
     return {
       device: `/dev/${member.device}`,
       ...(serial === undefined ? {} : { serial }),
-      ...(hasRole === undefined || state === "spare" ? {} : { role: hasRole }),
+      ...(roleNumber === undefined || state === "spare" ? {} : { role: roleNumber }),
       state,
     };
   });
   const present = running.mdstat.members
     .filter((member) => !running.detached.includes(member.device))
     .flatMap((member) => identities.get(member.device) ?? []);
-  const rank = (member: ArrayMember): number => order.indexOf(member.state) * 1000 + (member.role ?? 999);
-  // Without a look at the disks nobody can be told to be missing.
-  const missing = identities.size === 0 ? [] : missingOf(recorded, present);
-  return [...here.toSorted((a, b) => rank(a) - rank(b) || ((a.device ?? "") < (b.device ?? "") ? -1 : 1)), ...missing];
+  const rank = (member: ArrayMember): number => memberStateOrder.indexOf(member.state) * 1000 + (member.role ?? 999);
+  // Without disk identities, there is no way to tell which disks are missing.
+  const missing = identities.size === 0 ? [] : listMissingMembers(recorded, present);
+  return [
+    ...listed.toSorted((a, b) => rank(a) - rank(b) || ((a.device ?? "") < (b.device ?? "") ? -1 : 1)),
+    ...missing,
+  ];
 }
 
-function missingOf(
+function listMissingMembers(
   recorded: readonly DiskIdentity[] | undefined,
   present: readonly DiskIdentity[],
 ): readonly ArrayMember[] {
@@ -147,15 +162,15 @@ function missingOf(
 
 function memberState(running: RunningArray, member: RunningArray["mdstat"]["members"][number]): MemberState {
   if (running.detached.includes(member.device)) return "detached";
-  const seen = running.slots?.get(member.device);
-  const flags = seen?.state.split(",") ?? [];
+  const sysfsState = running.slots?.get(member.device);
+  const flags = sysfsState?.state.split(",") ?? [];
   if (member.isFailed || flags.includes("faulty")) return "failed";
-  if (member.isSpare || seen?.slot === "none") return "spare";
-  // What is being rebuilt has its slot already, and is not in sync.
-  return seen === undefined || flags.includes("in_sync") ? "active" : "rebuilding";
+  if (member.isSpare || sysfsState?.slot === "none") return "spare";
+  // A rebuilding member already has its slot but is not in sync yet.
+  return sysfsState === undefined || flags.includes("in_sync") ? "active" : "rebuilding";
 }
 
-function stateOf(mdstat: MdstatArray, arrayState: string | undefined, active: number, expected: number): string {
+function getArrayState(mdstat: MdstatArray, arrayState: string | undefined, active: number, expected: number): string {
   if (mdstat.isBroken || arrayState === "broken" || active === 0) return mdstat.isActive ? "failed" : "inactive";
   if (!mdstat.isActive) return "inactive";
   if (active < expected && mdstat.level === "raid0") return "failed";

@@ -4,48 +4,48 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { judgeReturned, parseArrayEvents, parseMemberView } from "./returned.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const examined = readFileSync(join(import.meta.dir, "../disks/testdata/mdadm-examine-md12a.txt"), "utf8");
 
-describe("a member's own view", () => {
-  test("of mdadm --examine", () => {
+describe("parsing superblock state", () => {
+  test("parses mdadm --examine", () => {
     expect(parseMemberView(examined)).toEqual({ events: 1, slots: "AA", role: 0 });
     expect(parseMemberView(examined.replace("Active device 0", "spare"))).toEqual({ events: 1, slots: "AA" });
     expect(parseMemberView("mdadm: No md superblock detected on /dev/vdb.\n")).toBeUndefined();
   });
 
-  test("of mdadm --detail, and any text at all", () => {
+  test("parses mdadm --detail, and never throws on any input", () => {
     expect(parseArrayEvents("              Name : any:s\n            Events : 34\n")).toBe(34);
     fc.assert(fc.property(fc.string(), (text) => void [parseMemberView(text), parseArrayEvents(text)]));
   });
 });
 
-describe("whether it may come back", () => {
+describe("deciding whether a returned disk may rejoin", () => {
   const running = { events: 34, activeRoles: [0] };
 
-  test("pulled from a mirror that went on", () => {
+  test("accepts a disk pulled from a mirror that kept running", () => {
     expect(judgeReturned({ events: 20, slots: "AA", role: 1 }, running)).toBe("ours");
   });
 
-  test("its place was taken by a spare meanwhile", () => {
+  test("accepts a disk whose slot a spare has taken", () => {
     expect(judgeReturned({ events: 20, slots: "AA", role: 1 }, { events: 40, activeRoles: [0, 1] })).toBe("ours");
   });
 
-  test("a spare has no history", () => {
+  test("accepts a spare, which has no history", () => {
     expect(judgeReturned({ events: 34, slots: "AA" }, running)).toBe("ours");
   });
 
-  // The kernel would take each of these as in sync, and so merge two filesystems.
-  test("both halves of a mirror ran alone, one after the other", () => {
+  // The kernel would accept each of these as in sync, and so merge two diverged filesystems.
+  test("refuses a mirror half that ran on its own", () => {
     expect(judgeReturned({ events: 20, slots: ".A", role: 1 }, running)).toBe("diverged");
     expect(judgeReturned({ events: 50, slots: "AA", role: 1 }, running)).toBe("diverged");
-    // The halves of a RAID 10 with two copies: 0 and 2 here, 1 and 3 there.
+    // These are the two halves of a two-copy RAID 10: roles 0 and 2 run here, and roles 1 and 3 ran elsewhere.
     expect(judgeReturned({ events: 20, slots: ".A.A", role: 1 }, { events: 34, activeRoles: [0, 2] })).toBe("diverged");
   });
 
-  test("another member was missing when it went, and the rest was the same", () => {
+  test("accepts a disk that left an already degraded array", () => {
     const double = { events: 34, activeRoles: [0, 2, 3] };
     expect(judgeReturned({ events: 20, slots: ".AAA", role: 1 }, double)).toBe("ours");
   });

@@ -1,9 +1,9 @@
-/** Whether a disk that came back may be a member again. Pure. */
+/** Decides whether a disk that has reappeared may rejoin its array. The code is pure. */
 
-/** What one member's superblock says (`mdadm --examine`). */
+/** The state of the array as recorded in one member's superblock (`mdadm --examine`). */
 export interface MemberView {
   readonly events: number;
-  /** `AA.`: per slot `A` active, `R` replacing, `.` missing, as this member last saw it. */
+  /** The slot states that this member last saw, such as `AA.`: `A` is active, `R` is replacing and `.` is missing. */
   readonly slots: string;
   readonly role?: number;
 }
@@ -18,17 +18,18 @@ export function parseMemberView(stdout: string): MemberView | undefined {
   return { events: Number(events), slots, ...(role === undefined ? {} : { role: Number(role) }) };
 }
 
-/** `Events` of `mdadm --detail`: how often the running array changed. */
+/** Parses the event count from `mdadm --detail`, which is how often the running array's state has changed. */
 export function parseArrayEvents(stdout: string): number | undefined {
   const events = /^\s*Events : (\d+)$/m.exec(stdout)?.[1];
   return events === undefined ? undefined : Number(events);
 }
 
 /**
- * The kernel takes a member with a bitmap back as in sync when its count of events is no lower than the array's
- * (drivers/md/md.c, super_1_validate), and asks nothing else. So a member that ran by itself for a while, with the other
- * half gone, would be merged with what was written here since: two histories in one filesystem. Two signs of that: it has
- * seen more than the array has, or it does not count as active anybody who is active here now.
+ * Determines whether a returned member has diverged from the running array. With a bitmap, the kernel accepts a member
+ * as in sync based only on its event count being no lower than the array's (drivers/md/md.c, super_1_validate). A
+ * member that ran on its own would then be merged with later writes here, mixing two histories in one filesystem. There
+ * are two signs of divergence: the member has more events than the array, or it lists none of the currently active
+ * members as active.
  */
 export function judgeReturned(
   member: MemberView,
@@ -36,7 +37,7 @@ export function judgeReturned(
 ): Judgement {
   if (member.events > running.events) return "diverged";
   if (member.role === undefined) return "ours";
-  // The place of its own that a spare took says nothing: who holds it now may know only the other half.
+  // Ignore the member's own slot: a spare may have taken it, and that spare may only know the other half's history.
   const sharesHistory = running.activeRoles.some(
     (role) => role !== member.role && /[AR]/.test(member.slots[role] ?? ""),
   );

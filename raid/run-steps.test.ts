@@ -24,7 +24,7 @@ const step: RaidCreateStep = {
   destroys: [],
 };
 
-/** The kernel and mdadm, as far as a member's superblock and one running array go. */
+/** Simulates just enough of the kernel and mdadm for member superblocks and one running array. */
 function machine(): FakeHost & { superblocks: Map<string, string> } {
   const superblocks = new Map<string, string>();
   const stop = (fake: FakeHost): void => {
@@ -62,7 +62,7 @@ function machine(): FakeHost & { superblocks: Map<string, string> } {
 }
 
 const context = (host: FakeHost): StepContext => ({ host, secrets: new Map(), report: () => {} });
-const value = <T>(result: Result<T, AppError>): T => {
+const unwrap = <T>(result: Result<T, AppError>): T => {
   if (!result.ok) throw new Error(formatError(result.error));
   return result.value;
 };
@@ -70,47 +70,47 @@ const bound = <S extends StepBase>(executor: StepExecutor<S>): Pick<StepExecutor
   check: (...args) => executor.check(...args),
   run: (...args) => executor.run(...args),
 });
-const mdadm = (host: FakeHost): string[] =>
+const mdadmCalls = (host: FakeHost): string[] =>
   host.calls.filter((call) => /^exec mdadm --(create|assemble|stop)/.test(call)).map((call) => call.slice(5));
 
 describe("raid:create", () => {
   const { check, run } = bound(raidExecutors["raid:create"]);
 
-  test("creates, and is done when it runs under its UUID and its link is there", async () => {
+  test("creates the array, and is done once it runs with its UUID and its symlink exists", async () => {
     const host = machine();
-    expect(value(await check(step, context(host)))).toBe("todo");
-    value(await run(step, context(host)));
-    expect(value(await check(step, context(host)))).toBe("done");
-    expect(mdadm(host)).toEqual([createArgv(step).join(" ")]);
+    expect(unwrap(await check(step, context(host)))).toBe("todo");
+    unwrap(await run(step, context(host)));
+    expect(unwrap(await check(step, context(host)))).toBe("done");
+    expect(mdadmCalls(host)).toEqual([createArgv(step).join(" ")]);
     host.drop(`/dev/disk/by-id/md-uuid-${uuid}`);
-    expect(value(await check(step, context(host)))).toBe("todo");
+    expect(unwrap(await check(step, context(host)))).toBe("todo");
   });
 
-  test("power lost after all superblocks were written: started, not created a second time", async () => {
+  test("assembles instead of recreating after a power loss that left all superblocks written", async () => {
     const host = machine();
     for (const { path } of step.members) host.superblocks.set(path, uuid);
-    value(await run(step, context(host)));
-    expect(mdadm(host)).toEqual([assembleArgv("data", uuid, ["/dev/vdb", "/dev/vdc"]).join(" ")]);
+    unwrap(await run(step, context(host)));
+    expect(mdadmCalls(host)).toEqual([assembleArgv("data", uuid, ["/dev/vdb", "/dev/vdc"]).join(" ")]);
   });
 
-  test("power lost between two superblocks: created anew under the same UUID", async () => {
+  test("recreates the array with the same UUID after a power loss between two superblocks", async () => {
     const host = machine();
     host.superblocks.set("/dev/vdb", uuid);
-    value(await run(step, context(host)));
-    expect(mdadm(host)).toEqual([createArgv(step).join(" ")]);
+    unwrap(await run(step, context(host)));
+    expect(mdadmCalls(host)).toEqual([createArgv(step).join(" ")]);
   });
 
-  test("an incomplete array that holds its members is stopped first, somebody else's is not", async () => {
+  test("stops its own incomplete array first, but never a foreign one", async () => {
     const host = machine();
     host.superblocks.set("/dev/vdb", uuid);
     host.put("/proc/mdstat", "md127 : inactive vdb[0](S)\n      1 blocks super 1.2\n");
-    value(await run(step, context(host)));
-    expect(mdadm(host)[0]).toBe("mdadm --stop /dev/md127");
+    unwrap(await run(step, context(host)));
+    expect(mdadmCalls(host)[0]).toBe("mdadm --stop /dev/md127");
     const other = machine();
     other.superblocks.set("/dev/vdb", "1:2:3:4");
     other.put("/proc/mdstat", "md127 : inactive vdb[0](S)\n      1 blocks super 1.2\n");
     expect(await run(step, context(other))).toMatchObject({ ok: false, error: { code: "mdadm" } });
-    expect(mdadm(other).filter((call) => call.includes("--stop"))).toEqual([]);
+    expect(mdadmCalls(other).filter((call) => call.includes("--stop"))).toEqual([]);
   });
 });
 
@@ -119,33 +119,33 @@ describe("raid:assemble and raid:config", () => {
     const host = machine();
     const assemble = assembleStep("data", uuid, []);
     const { check, run } = bound(raidExecutors["raid:assemble"]);
-    expect(value(await check(assemble, context(host)))).toBe("todo");
-    value(await run(assemble, context(host)));
-    expect(value(await check(assemble, context(host)))).toBe("done");
-    value(await run(assemble, context(host)));
-    expect(mdadm(host).length).toBe(1);
+    expect(unwrap(await check(assemble, context(host)))).toBe("todo");
+    unwrap(await run(assemble, context(host)));
+    expect(unwrap(await check(assemble, context(host)))).toBe("done");
+    unwrap(await run(assemble, context(host)));
+    expect(mdadmCalls(host).length).toBe(1);
   });
 
-  test("a failed array counted as gone and could not be started anew: it is stopped, and started from its disks", async () => {
+  test("stops a failed array and assembles it again from its disks", async () => {
     const host = machine();
     for (const { path } of step.members) host.superblocks.set(path, uuid);
     host.put("/proc/mdstat", "md127 : broken raid1 vdb[0](F) vdc[1](F)\n      1 blocks super 1.2 [2/0] [__]\n");
     const assemble = assembleStep("data", uuid, []);
     const { check, run } = bound(raidExecutors["raid:assemble"]);
-    expect(value(await check(assemble, context(host)))).toBe("todo");
-    value(await run(assemble, context(host)));
-    expect(mdadm(host)).toMatchObject(["mdadm --stop /dev/md127", expect.stringMatching(/^mdadm --assemble /)]);
-    expect(value(await check(assemble, context(host)))).toBe("done");
+    expect(unwrap(await check(assemble, context(host)))).toBe("todo");
+    unwrap(await run(assemble, context(host)));
+    expect(mdadmCalls(host)).toMatchObject(["mdadm --stop /dev/md127", expect.stringMatching(/^mdadm --assemble /)]);
+    expect(unwrap(await check(assemble, context(host)))).toBe("done");
   });
 
-  test("the config names the array by UUID and is kept over boots", async () => {
+  test("the config names the array by UUID and survives a reboot", async () => {
     const host = machine();
     const config = configStep("data", uuid, 2);
     const { check, run } = bound(raidExecutors["raid:config"]);
-    expect(value(await check(config, context(host)))).toBe("todo");
-    value(await run(config, context(host)));
+    expect(unwrap(await check(config, context(host)))).toBe("todo");
+    unwrap(await run(config, context(host)));
     host.boot();
-    expect(value(await check(config, context(host)))).toBe("done");
+    expect(unwrap(await check(config, context(host)))).toBe("done");
     expect(host.text("/etc/mdadm/mdadm.conf.d/corium-data.conf")).toContain(
       `# corium-members=2\nARRAY /dev/md/data metadata=1.2 UUID=${uuid}\n`,
     );
@@ -158,12 +158,12 @@ describe("argv", () => {
     [5, 64, "--bitmap=none --consistency-policy=ppl"],
     [5, 65, "--bitmap=internal"],
     [6, 4, "--bitmap=internal"],
-  ] as const)("RAID 5 never started after a cut in its first build: level %d of %d gets %s", (level, length, flags) => {
+  ] as const)("chooses a parity log or a bitmap: level %d with %d members gets %s", (level, length, flags) => {
     const members = Array.from({ length }, (_, at) => ({ path: `/dev/d${at}`, identity: { sizeBytes: 1 } }));
     expect(createArgv({ ...step, level, members }).join(" ")).toContain(`--raid-devices=${length} ${flags} --run`);
   });
 
-  test("a mirror has a bitmap and nobody's name; a stripe can't have one; nothing assumes clean members", () => {
+  test("gives a mirror a bitmap and no homehost, gives a stripe no bitmap, and never assumes clean members", () => {
     expect(createArgv(step)).toEqual([
       "mdadm",
       "--create",
@@ -189,7 +189,7 @@ describe("argv", () => {
     ]);
   });
 
-  test("blkid's UUID and mdadm's are one", () => {
+  test("converts a blkid UUID to mdadm's format", () => {
     expect(mdUuid("557c5b94-881b-e2de-bc5f-369b49d8761f")).toBe("557c5b94:881be2de:bc5f369b:49d8761f");
   });
 });

@@ -39,7 +39,7 @@ export const raidExecutors: Executors<RaidStep> = {
   },
 };
 
-/** Every assembled array, and those of ours that are not. */
+/** Reports every assembled array, plus the expected arrays that are not assembled. */
 export async function readArrays(
   host: Host,
   wanted: readonly WantedArray[],
@@ -49,7 +49,7 @@ export async function readArrays(
 }
 
 export async function readRunning(host: Host): Promise<readonly RunningArray[]> {
-  // Without the md module there is no such file, and no array.
+  // The file does not exist if the md module is not loaded, in which case there are no arrays.
   const mdstat = await host.files.readText("/proc/mdstat");
   if (!mdstat.ok) return [];
   return Promise.all(
@@ -61,10 +61,10 @@ export async function readRunning(host: Host): Promise<readonly RunningArray[]> 
       for (const member of array.members) {
         const node = await host.files.stat(`/sys/class/block/${member.device}`);
         if (node.ok && node.value === null) detached.push(member.device);
-        const folder = `/sys/block/${array.device}/md/dev-${member.device}`;
+        const directory = `/sys/block/${array.device}/md/dev-${member.device}`;
         const [flags, slot] = [
-          await host.files.readText(`${folder}/state`),
-          await host.files.readText(`${folder}/slot`),
+          await host.files.readText(`${directory}/state`),
+          await host.files.readText(`${directory}/slot`),
         ];
         if (flags.ok && slot.ok) slots.set(member.device, { state: flags.value.trim(), slot: slot.value.trim() });
       }
@@ -79,7 +79,7 @@ export async function readRunning(host: Host): Promise<readonly RunningArray[]> 
   );
 }
 
-/** Done: it runs under this UUID, and udev has made the name by which everything else finds it. */
+/** The step is done once the array runs with this UUID and udev has created the symlink that everything else uses. */
 async function checkRunning(host: Host, uuid: string): Promise<Result<StepState, AppError>> {
   const found = (await readRunning(host)).find((each) => each.detail.uuid === uuid);
   if (found === undefined || !isWorking(found)) return ok("todo");
@@ -92,22 +92,22 @@ async function hasLink(host: Host, uuid: string): Promise<boolean> {
 }
 
 async function create(step: RaidCreateStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  const everyone = [...step.members, ...step.spares];
+  const allMembers = [...step.members, ...step.spares];
   const stopped = await stopInactive(host, step.uuid);
   if (!stopped.ok) return stopped;
   if ((await isRunning(host, step.uuid)) === false) {
-    // Power may have been lost after mdadm wrote all superblocks: then the array is there and is only started.
-    const owners = await Promise.all(everyone.map((member) => readOwner(host, member.path)));
+    // If power was lost after mdadm wrote all the superblocks, the array already exists and only needs to be assembled.
+    const owners = await Promise.all(allMembers.map((member) => readArrayUuid(host, member.path)));
     const argv = owners.every((uuid) => uuid === step.uuid)
       ? assembleArgv(
           step.name,
           step.uuid,
-          everyone.map((member) => member.path),
+          allMembers.map((member) => member.path),
         )
       : createArgv(step);
-    const ran = await host.exec({ argv, timeoutMs: 5 * 60_000 });
-    if (ran.exitCode !== 0)
-      return err(await advised(host, step, failed(`array ${step.name} could not be created`, ran)));
+    const result = await host.exec({ argv, timeoutMs: 5 * 60_000 });
+    if (result.exitCode !== 0)
+      return err(await addStartHint(host, step, mdadmError(`array ${step.name} could not be created`, result)));
   }
   return waitForLink(host, step.uuid, report);
 }
@@ -115,7 +115,7 @@ async function create(step: RaidCreateStep, { host, report }: StepContext): Prom
 async function assemble(step: RaidAssembleStep, context: StepContext): Promise<Result<void, AppError>> {
   const paths = step.members.map((member) => member.path);
   const started = await assembleArray(step, paths, context);
-  return started.ok ? started : err(await advised(context.host, step, started.error));
+  return started.ok ? started : err(await addStartHint(context.host, step, started.error));
 }
 
 export async function assembleArray(
@@ -126,20 +126,20 @@ export async function assembleArray(
   const stopped = await stopInactive(host, uuid);
   if (!stopped.ok) return stopped;
   if ((await isRunning(host, uuid)) === false) {
-    const ran = await host.exec({ argv: assembleArgv(name, uuid, paths), timeoutMs: 120_000 });
-    if (ran.exitCode !== 0) return err(failed(`array ${name} could not be started`, ran));
+    const result = await host.exec({ argv: assembleArgv(name, uuid, paths), timeoutMs: 120_000 });
+    if (result.exitCode !== 0) return err(mdadmError(`array ${name} could not be started`, result));
   }
   return waitForLink(host, uuid, report);
 }
 
-/** The error with its cure, where md refused the array as dirty and degraded. */
-async function advised(host: Host, step: RaidAssembleStep | RaidCreateStep, error: AppError): Promise<AppError> {
+/** Adds a recovery hint to the error if md refused to start the array because it is dirty and degraded. */
+async function addStartHint(host: Host, step: RaidAssembleStep | RaidCreateStep, error: AppError): Promise<AppError> {
   const disks = step.members.map(({ path }) => ({ device: path, label: path }));
   const plan = planStart(await examineMembers(host, step.uuid, disks));
   return plan?.start === "at-risk" ? { ...error, hint: startAdvice(step.name, plan.start) } : error;
 }
 
-/** Those of the disks that carry a sound superblock of this RAID 5 or 6. */
+/** Examines the disks and returns those that have a valid superblock of this RAID 5 or 6 array. */
 export async function examineMembers(
   host: Host,
   uuid: string,
@@ -159,32 +159,35 @@ async function isRunning(host: Host, uuid: string): Promise<boolean> {
   return (await readRunning(host)).some((each) => each.detail.uuid === uuid && isWorking(each));
 }
 
-/** An incomplete array that was left inactive, or broke, holds its members, so that nothing else can be made of them. */
+/**
+ * Stops this array if it is inactive or broken. Such an array still holds its members, so they cannot be assembled or
+ * reused.
+ */
 async function stopInactive(host: Host, uuid: string): Promise<Result<void, AppError>> {
   for (const running of await readRunning(host)) {
     if (isWorking(running)) continue;
     const { mdstat, detail } = running;
-    // An inactive array does not always tell its UUID; its members do.
+    // An inactive array does not always report its UUID, but its members do.
     const owners =
       detail.uuid === undefined
-        ? await Promise.all(mdstat.members.map((member) => readOwner(host, `/dev/${member.device}`)))
+        ? await Promise.all(mdstat.members.map((member) => readArrayUuid(host, `/dev/${member.device}`)))
         : [detail.uuid];
     if (!owners.includes(uuid)) continue;
-    const ran = await host.exec({ argv: ["mdadm", "--stop", `/dev/${mdstat.device}`], timeoutMs: 60_000 });
-    if (ran.exitCode !== 0) return err(failed(`incomplete array ${mdstat.device} could not be stopped`, ran));
+    const result = await host.exec({ argv: ["mdadm", "--stop", `/dev/${mdstat.device}`], timeoutMs: 60_000 });
+    if (result.exitCode !== 0) return err(mdadmError(`incomplete array ${mdstat.device} could not be stopped`, result));
   }
   return ok(undefined);
 }
 
-async function readOwner(host: Host, path: string): Promise<string | undefined> {
+async function readArrayUuid(host: Host, path: string): Promise<string | undefined> {
   const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
   return examined.exitCode === 0 ? parseExamineUuid(examined.stdout) : undefined;
 }
 
 async function waitForLink(host: Host, uuid: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  const until = host.clock.monotonicMs() + appearTimeoutMs;
+  const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
   while (!(await hasLink(host, uuid))) {
-    if (host.clock.monotonicMs() > until)
+    if (host.clock.monotonicMs() > deadlineMs)
       return fail("device-absent", `${arrayPath(uuid)} did not appear within ${appearTimeoutMs / 1000} s`);
     report(`waiting for ${arrayPath(uuid)} to appear`);
     await host.clock.sleep(500);
@@ -192,7 +195,7 @@ async function waitForLink(host: Host, uuid: string, report: StepContext["report
   return ok(undefined);
 }
 
-function failed(message: string, ran: ExecResult): AppError {
-  const details = ran.stderr.split("\n").filter((line) => line.trim() !== "");
+function mdadmError(message: string, result: ExecResult): AppError {
+  const details = result.stderr.split("\n").filter((line) => line.trim() !== "");
   return appError("mdadm", message, { details: details.slice(-5) });
 }

@@ -5,7 +5,7 @@ import { parseParitySuperblock } from "./start.ts";
 
 const parsed = (file: string) => parseParitySuperblock(readFileSync(join(import.meta.dir, file), "utf8"));
 
-test("the last member of a RAID 5 in its first build is called active, and has only a part", () => {
+test("detects that the last member of a RAID 5 in its initial build is partial, although mdadm calls it active", () => {
   expect(parsed("testdata/mdadm-examine-parity-log-first-build.txt")).toEqual({
     uuid: "131e62f0:29d64cf4:acf51aaf:c827de83",
     level: 5,

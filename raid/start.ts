@@ -1,39 +1,48 @@
-/** Whether a RAID 5 or 6 that does not run can be started, from which members, and at what risk. Pure. */
+/**
+ * Determines whether a stopped RAID 5 or 6 array can be started, from which members, and at what risk. The code is
+ * pure.
+ */
 import type { MemberView } from "./returned.ts";
 import { parseMemberView } from "./returned.ts";
 
-/** What `mdadm --examine` says of a member of a RAID 5 or 6. */
+/** The superblock of a RAID 5 or 6 member, as reported by `mdadm --examine`. */
 export interface ParitySuperblock extends MemberView {
   readonly uuid: string;
   readonly level: 5 | 6;
-  /** Writes were under way, or parity was not complete, when the array last ran. */
+  /** True if writes were in flight or parity was incomplete when the array last ran. */
   readonly isDirty: boolean;
   readonly hasParityLog: boolean;
-  /** Its rebuild has not ended. */
+  /** True if the member's rebuild has not finished. */
   readonly isPartial: boolean;
   readonly isSpare: boolean;
 }
 
 export interface ExaminedMember extends ParitySuperblock {
   readonly device: string;
-  /** The disk as a person knows it: `serial S6PNNJ0W`. */
+  /** The name shown to the operator, for example `serial S6PNNJ0W`. */
   readonly label: string;
 }
 
 export interface StartPlan {
-  /** `at-risk`: dirty and degraded, which md refuses. `impossible`: too few members are current. */
+  /**
+   * `at-risk` means that the array is dirty and degraded, so md refuses to start it. `impossible` means that too few
+   * members are up to date.
+   */
   readonly start: "safe" | "at-risk" | "impossible";
   readonly level: 5 | 6;
   readonly expected: number;
-  /** Members that have all of their part, up to date; one per role. */
+  /** The members that are fully built and up to date, one per role. */
   readonly current: readonly ExaminedMember[];
-  /** What mdadm is given: the current ones, those being rebuilt, and spares. */
+  /** The members passed to mdadm: the current ones, those being rebuilt, and spares. */
   readonly used: readonly ExaminedMember[];
-  /** Members that the array went on without. */
+  /** The members that are out of date because the array kept running without them. */
   readonly stale: readonly ExaminedMember[];
 }
 
-/** Undefined for other levels, and for a superblock whose checksum is wrong. */
+/**
+ * Parses `mdadm --examine`. Returns undefined for levels other than RAID 5 and 6, and for a superblock with a bad
+ * checksum.
+ */
 export function parseParitySuperblock(stdout: string): ParitySuperblock | undefined {
   const view = parseMemberView(stdout);
   const uuid = /^\s*Array UUID : (\S+)$/m.exec(stdout)?.[1];
@@ -51,38 +60,45 @@ export function parseParitySuperblock(stdout: string): ParitySuperblock | undefi
   };
 }
 
-const counts = (viewer: MemberView, { role }: MemberView): boolean => role === undefined || viewer.slots[role] !== ".";
+const listsAsPresent = (viewer: MemberView, { role }: MemberView): boolean =>
+  role === undefined || viewer.slots[role] !== ".";
 const isComplete = ({ role, isPartial }: ParitySuperblock): boolean => role !== undefined && !isPartial;
 
 /**
- * Power can go between the superblock writes of one update, so md takes a member that is one event behind, unless that
- * event was its own failure (drivers/md/md.c, super_1_validate). Undefined when no member holds data.
+ * Plans how to start an array from the examined members, or returns undefined if none holds data. Power can fail
+ * between the superblock writes of one update, so md accepts a member that is one event behind, unless that event was
+ * its own failure (drivers/md/md.c, super_1_validate).
  */
 export function planStart(members: readonly ExaminedMember[]): StartPlan | undefined {
   const [newest] = members.filter(({ role }) => role !== undefined).toSorted((a, b) => b.events - a.events);
   if (newest === undefined) return undefined;
   const used = members.filter(
-    (each) => each.isSpare || (each.events + 1 >= newest.events && counts(newest, each) && counts(each, newest)),
+    (each) =>
+      each.isSpare ||
+      (each.events + 1 >= newest.events && listsAsPresent(newest, each) && listsAsPresent(each, newest)),
   );
   const current = [...new Map(used.filter(isComplete).map((each) => [each.role, each])).values()];
   const { level, hasParityLog } = newest;
   const expected = newest.slots.length;
-  const lacking = expected - current.length;
-  const isAtRisk = lacking > 0 && !hasParityLog && used.some(({ isDirty, isSpare }) => isDirty && !isSpare);
-  const start = lacking > (level === 5 ? 1 : 2) ? "impossible" : isAtRisk ? "at-risk" : "safe";
+  const missingCount = expected - current.length;
+  const isAtRisk = missingCount > 0 && !hasParityLog && used.some(({ isDirty, isSpare }) => isDirty && !isSpare);
+  const start = missingCount > (level === 5 ? 1 : 2) ? "impossible" : isAtRisk ? "at-risk" : "safe";
   return { start, level, expected, current, used, stale: members.filter((each) => !used.includes(each)) };
 }
 
-const labels = (members: readonly ExaminedMember[]): string => members.map(({ label }) => label).join(", ");
+const formatLabels = (members: readonly ExaminedMember[]): string => members.map(({ label }) => label).join(", ");
 
-/** What a person reads before confirming. `absent`: recorded disks on which no superblock of the array was read. */
+/**
+ * Returns the explanation that an operator reads before confirming a start. `absent` lists the recorded disks on which
+ * no superblock of the array could be read.
+ */
 export function explainStart(name: string, plan: StartPlan, absent: readonly string[]): readonly string[] {
   const { start, level, expected, current, stale } = plan;
   const fate = start === "impossible" ? "never used" : "left out, then overwritten by the rebuild";
   const members = [
-    `array ${name} (RAID ${level}) has ${current.length} of ${expected} members up to date: ${labels(current)}`,
+    `array ${name} (RAID ${level}) has ${current.length} of ${expected} members up to date: ${formatLabels(current)}`,
     ...(absent.length === 0 ? [] : [`missing or unreadable: ${absent.join(", ")}`]),
-    ...(stale.length === 0 ? [] : [`out of date, ${fate}: ${labels(stale)}`]),
+    ...(stale.length === 0 ? [] : [`out of date, ${fate}: ${formatLabels(stale)}`]),
   ];
   if (start === "safe") return [...members, "starting it puts no data at risk"];
   if (start === "impossible")
@@ -96,11 +112,14 @@ export function explainStart(name: string, plan: StartPlan, absent: readonly str
   ];
 }
 
-/** Differs when members, their history or the risk do: a confirmation holds for what was shown. */
+/**
+ * Builds a token that changes whenever the members, their event counts or the risk change, so that a confirmation
+ * applies only to what was shown.
+ */
 export const confirmationOf = ({ start, used, stale }: StartPlan): string =>
   [start, ...[...used, ...stale].map(({ label, events }) => `${label}@${events}`).toSorted()].join(",");
 
-/** What an array waits for, with the line to type. */
+/** Explains why an array is waiting to be started, and gives the command that starts it. */
 export function startAdvice(name: string, start: "safe" | "at-risk"): string {
   const how = `\`cctl array start NODE ${name}\`, or the key a of the console`;
   return start === "safe"

@@ -1,4 +1,4 @@
-/** Looks at the arrays of this node, and carries out what raid/watch.ts decided. */
+/** Inspects this node's arrays and executes the actions that raid/watch.ts plans. */
 import type { AppError } from "../lib/core/app-error.ts";
 import { sameDisk } from "../lib/core/disk.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -11,24 +11,27 @@ import { reportArrays } from "./report.ts";
 import { judgeReturned, parseArrayEvents, parseMemberView } from "./returned.ts";
 import type { ArrayAction, Look, ReturnedDisk, WatchedArray } from "./watch.ts";
 
-/** Changes when a disk comes or goes, or an array does more than to make progress: two reads, no program. */
+/**
+ * Returns a cheap fingerprint of the array state, using two reads and no external program. It changes when a disk
+ * appears or disappears, when an array changes state, and with every 5% of sync progress.
+ */
 export async function glance(host: Host): Promise<string> {
   const mdstat = await host.files.readText("/proc/mdstat");
   const names = await host.files.list("/sys/class/block");
-  const quiet = (mdstat.ok ? mdstat.value : "")
+  const normalizedMdstat = (mdstat.ok ? mdstat.value : "")
     .replace(/\s*finish=.*$/gm, "")
     .replace(/^\s*bitmap:.*$/gm, "")
-    .replace(/\[[=>.]+\]\s+(\w+)\s*=\s*([\d.]+)%.*$/gm, (_line, action: string, done: string) => {
-      return `${action} ${Math.floor(Number(done) / 5)}`;
+    .replace(/\[[=>.]+\]\s+(\w+)\s*=\s*([\d.]+)%.*$/gm, (_line, action: string, percent: string) => {
+      return `${action} ${Math.floor(Number(percent) / 5)}`;
     });
-  return `${quiet}\n${names.ok ? names.value.join(" ") : ""}`;
+  return `${normalizedMdstat}\n${names.ok ? names.value.join(" ") : ""}`;
 }
 
 export async function look(host: Host, wanted: readonly WantedArray[], identities: Identities): Promise<Look> {
   const running = await readRunning(host);
   const reports = reportArrays(wanted, running, identities);
-  const arrays = wanted.flatMap((array, at): readonly WatchedArray[] => {
-    const report = reports[at];
+  const arrays = wanted.flatMap((array, index): readonly WatchedArray[] => {
+    const report = reports[index];
     const found = running.find((each) => each.detail.uuid === array.uuid);
     if (report === undefined) return [];
     const path = found === undefined ? {} : { path: `/dev/${found.mdstat.device}` };
@@ -37,13 +40,16 @@ export async function look(host: Host, wanted: readonly WantedArray[], identitie
   const returned: ReturnedDisk[] = [];
   for (const array of wanted) {
     const found = running.find((each) => each.detail.uuid === array.uuid);
-    if (found !== undefined) returned.push(...(await findReturned(host, array, found, identities)));
+    if (found !== undefined) returned.push(...(await findReturnedDisks(host, array, found, identities)));
   }
   return { arrays, returned };
 }
 
-/** By identity first: a disk that is not recorded, a clone of a member too, is not even opened. */
-async function findReturned(
+/**
+ * Finds recorded disks that have reappeared but are not members of the running array. It filters by identity first, so
+ * an unrecorded disk is never opened, even if it is a clone of a member.
+ */
+async function findReturnedDisks(
   host: Host,
   array: WantedArray,
   running: RunningArray,
@@ -90,11 +96,12 @@ export async function carryOut(host: Host, action: ArrayAction): Promise<Result<
     case "read-write":
       return mdadm(host, ["--readwrite", action.path]);
     case "re-add": {
-      const back = await mdadm(host, [action.path, "--re-add", action.device]);
-      if (back.ok) return back;
-      // No bitmap, too old for it, or its place is taken: the disk comes as a new one. Its superblock is not cleared
-      // first: a power cut then would leave a blank disk that nobody takes back, and mdadm refuses `--add` where the array
-      // has failed meanwhile and this disk is its last hope.
+      const readded = await mdadm(host, [action.path, "--re-add", action.device]);
+      if (readded.ok) return readded;
+      // `--re-add` fails if there is no bitmap, the disk is too old for it, or its slot is taken. Add the disk as new
+      // instead, but do not clear its superblock first. A power loss would then leave a blank disk that is never
+      // re-added. The superblock also makes mdadm refuse `--add` if the array has failed in the meantime and this disk
+      // is needed to recover it.
       return mdadm(host, [action.path, "--add", action.device]);
     }
     default: {

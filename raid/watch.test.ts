@@ -4,7 +4,7 @@ import { type ArrayMember, type MemberState, reportArrays } from "./report.ts";
 import type { Decision, Look, Memory, ReturnedDisk, WatchedArray } from "./watch.ts";
 import { decide } from "./watch.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
@@ -38,52 +38,57 @@ const returned = (more: Partial<ReturnedDisk> = {}): ReturnedDisk => ({
   ...more,
 });
 
-const at = (...arrays: WatchedArray[]): Look => ({ arrays, returned: [] });
-/** Look after look, each with the memory of the ones before; the last decision. */
-function live(...looks: readonly Look[]): Decision {
-  let decided: Decision | undefined;
-  for (const look of looks) decided = decide(decided?.memory, look);
-  if (decided === undefined) throw new Error("no look");
-  return decided;
+const snapshotOf = (...arrays: WatchedArray[]): Look => ({ arrays, returned: [] });
+/** Processes the snapshots in order, carrying the watch state forward, and returns the last decision. */
+function replay(...snapshots: readonly Look[]): Decision {
+  let decision: Decision | undefined;
+  for (const snapshot of snapshots) decision = decide(decision?.memory, snapshot);
+  if (decision === undefined) throw new Error("no look");
+  return decision;
 }
-const said = ({ events }: Decision): string[] => events.map(({ kind, message }) => `${kind}: ${message}`);
+const eventLines = ({ events }: Decision): string[] => events.map(({ kind, message }) => `${kind}: ${message}`);
 
-const whole = mirror();
-const alone = mirror({ state: "degraded", active: 1, members: [member("a", "active", 0), member("b", "missing")] });
+const healthy = mirror();
+const degraded = mirror({ state: "degraded", active: 1, members: [member("a", "active", 0), member("b", "missing")] });
 
-test("a stopped array was told as 'missing: 0 of 0 members'", () => {
+test("reports a stopped array as having no active member, not as 0 of 0", () => {
   const stopped = reportArrays([{ name: "data", uuid }], []).map((one) => ({ ...one, uuid, isAutoReadOnly: false }));
-  for (const earlier of [[], [at(whole)]]) {
-    expect(said(live(...earlier, at(...stopped))).at(-1)).toBe("array-failed: array data is missing: no active member");
+  for (const earlier of [[], [snapshotOf(healthy)]]) {
+    expect(eventLines(replay(...earlier, snapshotOf(...stopped))).at(-1)).toBe(
+      "array-failed: array data is missing: no active member",
+    );
   }
 });
 
-describe("a member that goes", () => {
-  test("of an idle array is failed and removed by us: the kernel never finds out", () => {
+describe("losing a member", () => {
+  test("fails and removes a pulled disk in an idle array, which the kernel never notices", () => {
     const pulled = mirror({
       state: "degraded",
       active: 1,
       members: [member("a", "active", 0), { device: "/dev/b", role: 1, state: "detached" }, member("b", "missing")],
     });
-    const decided = live(at(whole), at(pulled));
-    expect(decided.actions).toEqual([{ kind: "drop-detached", name: "data", path: "/dev/md127" }]);
-    expect(said(decided)).toEqual([
+    const decision = replay(snapshotOf(healthy), snapshotOf(pulled));
+    expect(decision.actions).toEqual([{ kind: "drop-detached", name: "data", path: "/dev/md127" }]);
+    expect(eventLines(decision)).toEqual([
       "array-member-lost: array data: member serial b (/dev/b) is gone",
       "array-degraded: array data is degraded: 1 of 2 members, without /dev/b, serial b",
     ]);
-    // The same look again adds nothing; once it is removed neither.
-    expect(said(live(at(whole), at(pulled), at(pulled)))).toEqual([]);
-    expect(live(at(whole), at(pulled), at(alone))).toMatchObject({ actions: [], events: [] });
+    // The same snapshot adds no events, and neither does the member's removal.
+    expect(eventLines(replay(snapshotOf(healthy), snapshotOf(pulled), snapshotOf(pulled)))).toEqual([]);
+    expect(replay(snapshotOf(healthy), snapshotOf(pulled), snapshotOf(degraded))).toMatchObject({
+      actions: [],
+      events: [],
+    });
   });
 
-  test("by errors, with its disk still there, is said and left to a person", () => {
+  test("reports a member that failed with errors, and leaves it to the operator", () => {
     const broken = mirror({ state: "degraded", active: 1, members: [member("a", "active", 0), member("b", "failed")] });
-    const decided = live(at(whole), at(broken));
-    expect(decided.actions).toEqual([]);
-    expect(said(decided)[0]).toBe("array-member-lost: array data: member serial b (/dev/b) failed");
+    const decision = replay(snapshotOf(healthy), snapshotOf(broken));
+    expect(decision.actions).toEqual([]);
+    expect(eventLines(decision)[0]).toBe("array-member-lost: array data: member serial b (/dev/b) failed");
   });
 
-  test("on RAID 0 is the end of the array: nothing is tried", () => {
+  test("reports RAID 0 as failed and takes no action", () => {
     const stripe = { level: "raid0", name: "fast" };
     const gone = mirror({
       ...stripe,
@@ -91,51 +96,53 @@ describe("a member that goes", () => {
       active: 1,
       members: [member("a", "active", 0), { device: "/dev/b", state: "detached" }],
     });
-    const decided = live(at(mirror(stripe)), at(gone));
-    expect(decided.actions).toEqual([]);
-    expect(said(decided).at(-1)).toBe("array-failed: array fast is failed: 1 of 2 members");
+    const decision = replay(snapshotOf(mirror(stripe)), snapshotOf(gone));
+    expect(decision.actions).toEqual([]);
+    expect(eventLines(decision).at(-1)).toBe("array-failed: array fast is failed: 1 of 2 members");
   });
 
-  test("on request is missed by nobody", () => {
-    const first = decide(undefined, at(whole));
+  test("does not report a member that is being replaced on request", () => {
+    const first = decide(undefined, snapshotOf(healthy));
     const third = mirror({ members: [member("a", "active", 0), member("c", "active", 1), member("b", "failed")] });
-    const kinds = decide(first.memory, at(third), ["b"]).events.map(({ kind }) => kind);
+    const kinds = decide(first.memory, snapshotOf(third), ["b"]).events.map(({ kind }) => kind);
     expect(kinds).toEqual(["array-member-added"]);
   });
 });
 
 describe("a disk that comes back", () => {
-  const look = (disk: ReturnedDisk): Look => ({ arrays: [alone], returned: [disk] });
+  const snapshotWith = (disk: ReturnedDisk): Look => ({ arrays: [degraded], returned: [disk] });
 
-  test("is added once for each time that it appears: one that fails again at once does not flap", () => {
+  test("is re-added once per appearance, so a disk that fails again does not flap", () => {
     const action = { kind: "re-add", name: "data", path: "/dev/md127", device: "/dev/vdd" } as const;
-    expect(live(at(alone), look(returned())).actions).toEqual([action]);
-    expect(live(at(alone), look(returned()), look(returned())).actions).toEqual([]);
-    const again = look(returned({ sequence: "18" }));
-    expect(live(at(alone), look(returned()), look(returned()), again).actions).toEqual([action]);
+    expect(replay(snapshotOf(degraded), snapshotWith(returned())).actions).toEqual([action]);
+    expect(replay(snapshotOf(degraded), snapshotWith(returned()), snapshotWith(returned())).actions).toEqual([]);
+    const again = snapshotWith(returned({ sequence: "18" }));
+    expect(replay(snapshotOf(degraded), snapshotWith(returned()), snapshotWith(returned()), again).actions).toEqual([
+      action,
+    ]);
   });
 
-  test("with a history of its own is left alone, and said once", () => {
-    const apart = look(returned({ judgement: "diverged" }));
-    const decided = live(at(alone), apart);
-    expect(decided.actions).toEqual([]);
-    expect(said(decided)).toEqual([
+  test("is left alone and reported once if it has diverged", () => {
+    const diverged = snapshotWith(returned({ judgement: "diverged" }));
+    const decision = replay(snapshotOf(degraded), diverged);
+    expect(decision.actions).toEqual([]);
+    expect(eventLines(decision)).toEqual([
       "array-diverged: serial b (/dev/vdd) is a member of array data with a history of its own: it is left alone",
     ]);
-    expect(said(live(at(alone), apart, apart))).toEqual([]);
+    expect(eventLines(replay(snapshotOf(degraded), diverged, diverged))).toEqual([]);
   });
 
-  test("waits for an array that does not run", () => {
+  test("is not re-added until the array runs", () => {
     const { path: _path, ...lost } = mirror({ state: "missing", active: 0, members: [] });
     const early: Look = { arrays: [lost], returned: [returned()] };
-    expect(live(early).actions).toEqual([]);
-    expect(live(early, look(returned())).actions).toHaveLength(1);
+    expect(replay(early).actions).toEqual([]);
+    expect(replay(early, snapshotWith(returned())).actions).toHaveLength(1);
   });
 });
 
 describe("rebuilding", () => {
   const rebuilt = (progressPercent: number): Look =>
-    at(
+    snapshotOf(
       mirror({
         state: "rebuilding",
         active: 1,
@@ -143,21 +150,21 @@ describe("rebuilding", () => {
         members: [member("a", "active", 0), member("s", "rebuilding", 1), member("b", "missing")],
       }),
     );
-  const withSpare = mirror({ members: [...whole.members, member("s", "spare")] });
+  const withSpare = mirror({ members: [...healthy.members, member("s", "spare")] });
   const done = mirror({ members: [member("a", "active", 0), member("s", "active", 1), member("b", "missing")] });
 
-  test("a spare is used: each of it is said, its progress in quarters", () => {
-    const looks = [
-      at(withSpare),
+  test("reports each stage of a rebuild onto a spare, with progress in quarters", () => {
+    const snapshots = [
+      snapshotOf(withSpare),
       rebuilt(0.4),
       rebuilt(12),
       rebuilt(24.9),
       rebuilt(25),
       rebuilt(26),
       rebuilt(80),
-      at(done),
+      snapshotOf(done),
     ];
-    const all = looks.map((_look, index) => said(live(...looks.slice(0, index + 1))));
+    const all = snapshots.map((_snapshot, index) => eventLines(replay(...snapshots.slice(0, index + 1))));
     expect(all).toEqual([
       [],
       [
@@ -175,58 +182,64 @@ describe("rebuilding", () => {
     ]);
   });
 
-  test("that is over between two looks is said all the same", () => {
-    expect(live(at(withSpare), at(done)).events.map(({ kind }) => kind)).toEqual([
+  test("reports a rebuild that started and finished between two polls", () => {
+    expect(replay(snapshotOf(withSpare), snapshotOf(done)).events.map(({ kind }) => kind)).toEqual([
       "array-member-lost",
       "array-spare-used",
       "array-recovered",
     ]);
   });
 
-  test("waits for a first write, unless we see to it", () => {
+  test("switches an auto-read-only array to read-write so that the rebuild starts", () => {
     const idle = mirror({
       state: "degraded",
       active: 1,
       isAutoReadOnly: true,
       members: [member("a", "active", 0), member("s", "spare")],
     });
-    expect(live(at(idle)).actions).toEqual([{ kind: "read-write", name: "data", path: "/dev/md127" }]);
+    expect(replay(snapshotOf(idle)).actions).toEqual([{ kind: "read-write", name: "data", path: "/dev/md127" }]);
     const taken = mirror({ ...idle, members: [member("a", "active", 0), member("b", "rebuilding", 1)] });
-    expect(live(at(taken)).actions).toHaveLength(1);
-    // With nobody to rebuild onto there is no reason to write.
-    expect(live(at(mirror({ ...alone, isAutoReadOnly: true }))).actions).toEqual([]);
+    expect(replay(snapshotOf(taken)).actions).toHaveLength(1);
+    // Without a disk to rebuild onto, the array can stay read-only.
+    expect(replay(snapshotOf(mirror({ ...degraded, isAutoReadOnly: true }))).actions).toEqual([]);
   });
 
   test("a new RAID 5 is not called degraded", () => {
     const members = [member("a", "active", 0), member("b", "active", 1), member("c", "rebuilding", 2)];
     const parity = { level: "raid5", active: 2, expected: 3, members };
     const young = mirror({ ...parity, state: "rebuilding", progressPercent: 3 });
-    expect(said(live(at(young)))).toEqual(["array-rebuilding: array data is being rebuilt: 3 %"]);
+    expect(eventLines(replay(snapshotOf(young)))).toEqual(["array-rebuilding: array data is being rebuilt: 3 %"]);
     const short = mirror({ ...parity, state: "rebuilding", members: [...members, member("d", "missing")] });
-    expect(live(at(short)).events.map(({ kind }) => kind)).toEqual(["array-degraded", "array-rebuilding"]);
+    expect(replay(snapshotOf(short)).events.map(({ kind }) => kind)).toEqual(["array-degraded", "array-rebuilding"]);
   });
 
-  test("the first synchronisation is no rebuild", () => {
+  test("reports the initial sync as a sync, not a rebuild", () => {
     const first = mirror({ state: "resyncing", progressPercent: 3 });
-    expect(said(live(at(first)))).toEqual(["array-synchronising: array data is being synchronised: 3 %"]);
-    expect(said(live(at(first), at(whole)))).toEqual(["array-synchronised: array data is synchronised"]);
+    expect(eventLines(replay(snapshotOf(first)))).toEqual([
+      "array-synchronising: array data is being synchronised: 3 %",
+    ]);
+    expect(eventLines(replay(snapshotOf(first), snapshotOf(healthy)))).toEqual([
+      "array-synchronised: array data is synchronised",
+    ]);
   });
 });
 
-describe("the first look after a boot", () => {
-  test("says what is missing", () => {
-    expect(said(live(at(alone)))).toEqual(["array-degraded: array data is degraded: 1 of 2 members, without serial b"]);
-    const spareless = mirror({ members: [...whole.members, member("s", "missing")] });
-    expect(said(live(at(spareless)))).toEqual([
+describe("the first poll after a boot", () => {
+  test("reports missing members, spares and arrays", () => {
+    expect(eventLines(replay(snapshotOf(degraded)))).toEqual([
+      "array-degraded: array data is degraded: 1 of 2 members, without serial b",
+    ]);
+    const spareless = mirror({ members: [...healthy.members, member("s", "missing")] });
+    expect(eventLines(replay(snapshotOf(spareless)))).toEqual([
       "array-spare-missing: array data runs without serial s: a spare is missing",
     ]);
     const { path: _path, ...lost } = mirror({ state: "missing", active: 0, members: [] });
-    expect(said(live(at(lost)))).toEqual(["array-failed: array data is missing: 0 of 2 members"]);
-    expect(said(live(at(whole)))).toEqual([]);
+    expect(eventLines(replay(snapshotOf(lost)))).toEqual(["array-failed: array data is missing: 0 of 2 members"]);
+    expect(eventLines(replay(snapshotOf(healthy)))).toEqual([]);
   });
 });
 
-test("whatever is seen twice is said once, and survives being stored", () => {
+test("reports an unchanged state only once, even after the watch state is serialized", () => {
   const state = fc.constantFrom<MemberState>("active", "rebuilding", "spare", "failed", "detached", "missing");
   const arrays = fc.record({
     state: fc.constantFrom(
@@ -247,13 +260,13 @@ test("whatever is seen twice is said once, and survives being stored", () => {
   });
   fc.assert(
     fc.property(arrays, arrays, (one, two) => {
-      const first = decide(undefined, at(mirror(one)));
+      const first = decide(undefined, snapshotOf(mirror(one)));
       const memory = JSON.parse(JSON.stringify(first.memory)) as Memory;
       const second = decide(memory, { arrays: [mirror(two)], returned: [returned()] });
       const third = decide(second.memory, { arrays: [mirror(two)], returned: [returned()] });
       expect(third.events).toEqual([]);
       expect(third.actions.filter(({ kind }) => kind === "re-add")).toEqual([]);
-      // Nothing is ever done to an array that has failed.
+      // No action is ever taken on a failed array.
       if (["failed", "inactive", "missing"].includes(two.state)) expect(second.actions).toEqual([]);
     }),
   );

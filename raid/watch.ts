@@ -1,22 +1,25 @@
-/** What happens to arrays while the node runs: two looks at them → what to do, and what to say. Pure. */
+/**
+ * Compares two snapshots of the node's arrays and decides which actions to take and which events to emit. The code is
+ * pure.
+ */
 import { type ArrayMember, type ArrayReport, countMembers } from "./report.ts";
 import type { Judgement } from "./returned.ts";
 
-/** One array of ours as a look found it. */
+/** One of the node's own arrays, as found in a snapshot. */
 export interface WatchedArray extends ArrayReport {
   readonly uuid: string;
-  /** `/dev/md127`; absent while it does not run. */
+  /** The device path, such as `/dev/md127`. It is absent while the array is not running. */
   readonly path?: string;
-  /** As after each start: nothing is rebuilt until somebody writes. */
+  /** True after every start until the first write. md rebuilds nothing in this state. */
   readonly isAutoReadOnly: boolean;
 }
 
-/** A recorded disk that carries an array's superblock and is no member of it now. */
+/** A recorded disk that has an array's superblock but is not currently a member of it. */
 export interface ReturnedDisk {
   readonly uuid: string;
   readonly device: string;
   readonly serial?: string;
-  /** Names this appearance of it: a disk that is plugged in again is another one. */
+  /** Identifies this appearance of the disk. It changes each time the disk is plugged in. */
   readonly sequence: string;
   readonly judgement: Judgement;
 }
@@ -26,18 +29,21 @@ export interface Look {
   readonly returned: readonly ReturnedDisk[];
 }
 
-/** Kept over restarts of the daemon, not over boots: what was said is not said again. */
+/** The watcher's state, which prevents repeated events. It survives daemon restarts but not reboots. */
 export interface Memory {
   readonly arrays: readonly WatchedArray[];
-  /** Appearances of disks that were dealt with: once each, for a disk that fails again at once must not flap. */
+  /**
+   * The disk appearances already handled. Each is handled once, so that a disk that fails again immediately does not
+   * flap.
+   */
   readonly met: readonly string[];
 }
 
 export type ArrayAction =
-  /** A member's disk is gone; an idle array never finds out by itself. */
+  /** Removes a member whose disk has disappeared. An idle array never notices that by itself. */
   | { readonly kind: "drop-detached"; readonly name: string; readonly path: string }
   | { readonly kind: "re-add"; readonly name: string; readonly path: string; readonly device: string }
-  /** An array stays auto-read-only until it is written to, and then nothing is rebuilt either. */
+  /** Makes the array writable. It stays auto-read-only until the first write, and md rebuilds nothing until then. */
   | { readonly kind: "read-write"; readonly name: string; readonly path: string };
 
 export interface ArrayEvent {
@@ -52,25 +58,28 @@ export interface Decision {
   readonly memory: Memory;
 }
 
-const LOST = new Set(["failed", "inactive", "missing"]);
-const WORKS = new Set(["active", "rebuilding", "spare"]);
-/** Per cent between two events of one rebuild. */
-const STRIDE = 25;
+const DOWN_STATES = new Set(["failed", "inactive", "missing"]);
+const WORKING_MEMBER_STATES = new Set(["active", "rebuilding", "spare"]);
+/** The progress, in percent, between two events for the same rebuild. */
+const PROGRESS_STEP_PERCENT = 25;
 
-/** `leaving`: serials of members that are being replaced on request; nobody misses them. */
-export function decide(memory: Memory | undefined, look: Look, leaving: readonly string[] = []): Decision {
+/**
+ * Compares a snapshot with the previous state and returns the actions to take and the events to emit. `leaving` lists
+ * the serial numbers of members being replaced on request, which are not reported as lost.
+ */
+export function decide(memory: Memory | undefined, snapshot: Look, leaving: readonly string[] = []): Decision {
   const events: ArrayEvent[] = [];
   const actions: ArrayAction[] = [];
-  for (const now of look.arrays) {
-    const before = memory?.arrays.find((each) => each.uuid === now.uuid);
-    events.push(...(before === undefined ? firstSight(now) : changes(before, now, leaving)));
-    actions.push(...upkeep(now));
+  for (const current of snapshot.arrays) {
+    const before = memory?.arrays.find((each) => each.uuid === current.uuid);
+    events.push(...(before === undefined ? initialEvents(current) : changeEvents(before, current, leaving)));
+    actions.push(...planUpkeep(current));
   }
   const met = memory?.met ?? [];
-  const fresh = look.returned.filter((disk) => !met.includes(keyOf(disk)));
+  const fresh = snapshot.returned.filter((disk) => !met.includes(appearanceKey(disk)));
   for (const disk of fresh) {
-    const array = look.arrays.find((each) => each.uuid === disk.uuid);
-    if (array?.path === undefined || LOST.has(array.state)) continue;
+    const array = snapshot.arrays.find((each) => each.uuid === disk.uuid);
+    if (array?.path === undefined || DOWN_STATES.has(array.state)) continue;
     if (disk.judgement === "ours") {
       actions.push({ kind: "re-add", name: array.name, path: array.path, device: disk.device });
       continue;
@@ -78,116 +87,129 @@ export function decide(memory: Memory | undefined, look: Look, leaving: readonly
     events.push({
       kind: "array-diverged",
       severity: "error",
-      message: `${who(disk)} is a member of array ${array.name} with a history of its own: it is left alone`,
+      message: `${describeMember(disk)} is a member of array ${array.name} with a history of its own: it is left alone`,
     });
   }
-  const dealtWith = fresh.filter(({ uuid }) =>
-    look.arrays.some((each) => each.uuid === uuid && each.path !== undefined && each.state !== "inactive"),
+  const handled = fresh.filter(({ uuid }) =>
+    snapshot.arrays.some((each) => each.uuid === uuid && each.path !== undefined && each.state !== "inactive"),
   );
-  return { actions, events, memory: { arrays: look.arrays, met: [...met, ...dealtWith.map(keyOf)].slice(-100) } };
+  return {
+    actions,
+    events,
+    memory: { arrays: snapshot.arrays, met: [...met, ...handled.map(appearanceKey)].slice(-100) },
+  };
 }
 
-const keyOf = (disk: ReturnedDisk): string => `${disk.uuid} ${disk.device} ${disk.sequence}`;
+const appearanceKey = (disk: ReturnedDisk): string => `${disk.uuid} ${disk.device} ${disk.sequence}`;
 
-/** RAID 0 can lose nobody: there it only makes mdadm complain. */
-function upkeep(now: WatchedArray): ArrayAction[] {
-  const { name, path } = now;
-  if (path === undefined || now.level === "raid0" || LOST.has(now.state)) return [];
-  const has = (state: ArrayMember["state"]): boolean => now.members.some((member) => member.state === state);
-  const hasCandidate = now.active < now.expected && (has("spare") || has("rebuilding"));
-  const isWaiting = now.isAutoReadOnly && (now.state === "resyncing" || hasCandidate);
+/**
+ * Plans routine actions for an array. RAID 0 is skipped: it cannot lose a member, so mdadm would only return an error.
+ */
+function planUpkeep(current: WatchedArray): ArrayAction[] {
+  const { name, path } = current;
+  if (path === undefined || current.level === "raid0" || DOWN_STATES.has(current.state)) return [];
+  const has = (state: ArrayMember["state"]): boolean => current.members.some((member) => member.state === state);
+  const hasCandidate = current.active < current.expected && (has("spare") || has("rebuilding"));
+  const isWaiting = current.isAutoReadOnly && (current.state === "resyncing" || hasCandidate);
   return [
     ...(has("detached") ? [{ kind: "drop-detached" as const, name, path }] : []),
     ...(isWaiting ? [{ kind: "read-write" as const, name, path }] : []),
   ];
 }
 
-function firstSight(now: WatchedArray): ArrayEvent[] {
-  if (LOST.has(now.state)) return [failed(now)];
-  const missing = now.members.filter(({ state }) => !WORKS.has(state));
-  // A new RAID 5 is made as one member short, and that is rebuilt: nobody is missing, and nothing was there to lose.
-  const isNew = now.state === "rebuilding" && missing.length === 0;
-  if (now.active < now.expected && !isNew) return [degraded(now, missing), ...progress(undefined, now)];
-  if (missing.length === 0) return progress(undefined, now);
-  const message = `array ${now.name} runs without ${missing.map(who).join(", ")}: a spare is missing`;
+function initialEvents(current: WatchedArray): ArrayEvent[] {
+  if (DOWN_STATES.has(current.state)) return [failedEvent(current)];
+  const missing = current.members.filter(({ state }) => !WORKING_MEMBER_STATES.has(state));
+  // md creates a RAID 5 one member short and then rebuilds that member. It is not reported as degraded, because no disk
+  // is missing and no data is at risk.
+  const isNew = current.state === "rebuilding" && missing.length === 0;
+  if (current.active < current.expected && !isNew)
+    return [degradedEvent(current, missing), ...progressEvents(undefined, current)];
+  if (missing.length === 0) return progressEvents(undefined, current);
+  const message = `array ${current.name} runs without ${missing.map(describeMember).join(", ")}: a spare is missing`;
   return [{ kind: "array-spare-missing", severity: "warning", message }];
 }
 
-function changes(before: WatchedArray, now: WatchedArray, leaving: readonly string[]): ArrayEvent[] {
+function changeEvents(before: WatchedArray, current: WatchedArray, leaving: readonly string[]): ArrayEvent[] {
   const events: ArrayEvent[] = [];
-  for (const member of before.members.filter(({ state }) => WORKS.has(state))) {
-    const then = sameMember(member, now.members);
-    if (then !== undefined && WORKS.has(then.state)) {
-      if (member.state === "spare" && then.state !== "spare") events.push(spareUsed(now, member));
+  for (const member of before.members.filter(({ state }) => WORKING_MEMBER_STATES.has(state))) {
+    const counterpart = findSameMember(member, current.members);
+    if (counterpart !== undefined && WORKING_MEMBER_STATES.has(counterpart.state)) {
+      if (member.state === "spare" && counterpart.state !== "spare") events.push(spareUsedEvent(current, member));
       continue;
     }
     if (member.serial !== undefined && leaving.includes(member.serial)) continue;
-    const how = then?.state === "failed" ? "failed" : "is gone";
-    const message = `array ${now.name}: member ${who(member)} ${how}`;
+    const how = counterpart?.state === "failed" ? "failed" : "is gone";
+    const message = `array ${current.name}: member ${describeMember(member)} ${how}`;
     events.push({ kind: "array-member-lost", severity: "warning", message });
   }
-  for (const member of now.members.filter(({ state }) => WORKS.has(state))) {
-    const then = sameMember(member, before.members);
-    if (then !== undefined && WORKS.has(then.state)) continue;
-    const message = `array ${now.name}: ${who(member)} is a member${then === undefined ? "" : " again"}`;
+  for (const member of current.members.filter(({ state }) => WORKING_MEMBER_STATES.has(state))) {
+    const counterpart = findSameMember(member, before.members);
+    if (counterpart !== undefined && WORKING_MEMBER_STATES.has(counterpart.state)) continue;
+    const message = `array ${current.name}: ${describeMember(member)} is a member${counterpart === undefined ? "" : " again"}`;
     events.push({ kind: "array-member-added", severity: "info", message });
   }
-  if (LOST.has(now.state)) return LOST.has(before.state) ? events : [...events, failed(now)];
-  const isFewer = now.active < before.active || LOST.has(before.state);
-  if (now.active < now.expected && isFewer) {
-    const missing = now.members.filter(({ state }) => !WORKS.has(state));
-    events.push(degraded(now, missing));
+  if (DOWN_STATES.has(current.state)) return DOWN_STATES.has(before.state) ? events : [...events, failedEvent(current)];
+  const isFewer = current.active < before.active || DOWN_STATES.has(before.state);
+  if (current.active < current.expected && isFewer) {
+    const missing = current.members.filter(({ state }) => !WORKING_MEMBER_STATES.has(state));
+    events.push(degradedEvent(current, missing));
   }
-  events.push(...progress(before, now));
-  // With a spare at hand all of it can be over between two looks.
-  const isMended = events.some(({ kind }) => kind === "array-spare-used");
-  const wasPartial = before.active < before.expected || LOST.has(before.state) || isMended;
-  if (wasPartial && now.active >= now.expected) {
-    const message = `array ${now.name} is whole again: ${countMembers(now)}`;
+  events.push(...progressEvents(before, current));
+  // With a spare available, the failure and the whole rebuild can happen between two snapshots.
+  const usedSpare = events.some(({ kind }) => kind === "array-spare-used");
+  const wasPartial = before.active < before.expected || DOWN_STATES.has(before.state) || usedSpare;
+  if (wasPartial && current.active >= current.expected) {
+    const message = `array ${current.name} is whole again: ${countMembers(current)}`;
     events.push({ kind: "array-recovered", severity: "info", message });
   }
   return events;
 }
 
-/** Its start, each quarter of it, and its end where nothing else says so. */
-function progress(before: WatchedArray | undefined, now: WatchedArray): ArrayEvent[] {
+/**
+ * Emits an event when a rebuild or sync starts and at every quarter. It reports the end of a sync only, because a
+ * finished rebuild has its own event.
+ */
+function progressEvents(before: WatchedArray | undefined, current: WatchedArray): ArrayEvent[] {
   const words: Readonly<Record<string, string>> = {
     rebuilding: "is being rebuilt",
     resyncing: "is being synchronised",
   };
-  const word = words[now.state];
-  const isBusy = word !== undefined && !now.isAutoReadOnly;
+  const word = words[current.state];
+  const isBusy = word !== undefined && !current.isAutoReadOnly;
   const wasBusy = before !== undefined && before.state in words && !before.isAutoReadOnly;
   if (!isBusy) {
-    if (!wasBusy || before.state !== "resyncing" || now.state !== "healthy") return [];
-    return [{ kind: "array-synchronised", severity: "info", message: `array ${now.name} is synchronised` }];
+    if (!wasBusy || before.state !== "resyncing" || current.state !== "healthy") return [];
+    return [{ kind: "array-synchronised", severity: "info", message: `array ${current.name} is synchronised` }];
   }
-  const quarter = (array: WatchedArray): number => Math.floor((array.progressPercent ?? 0) / STRIDE);
-  if (wasBusy && before.state === now.state && quarter(now) <= quarter(before)) return [];
-  const message = `array ${now.name} ${word}: ${Math.floor(now.progressPercent ?? 0)} %`;
-  return [{ kind: now.state === "rebuilding" ? "array-rebuilding" : "array-synchronising", severity: "info", message }];
+  const quarter = (array: WatchedArray): number => Math.floor((array.progressPercent ?? 0) / PROGRESS_STEP_PERCENT);
+  if (wasBusy && before.state === current.state && quarter(current) <= quarter(before)) return [];
+  const message = `array ${current.name} ${word}: ${Math.floor(current.progressPercent ?? 0)} %`;
+  return [
+    { kind: current.state === "rebuilding" ? "array-rebuilding" : "array-synchronising", severity: "info", message },
+  ];
 }
 
-const failed = (now: WatchedArray): ArrayEvent => ({
+const failedEvent = (current: WatchedArray): ArrayEvent => ({
   kind: "array-failed",
   severity: "error",
-  message: `array ${now.name} is ${now.state}: ${countMembers(now)}`,
+  message: `array ${current.name} is ${current.state}: ${countMembers(current)}`,
 });
 
-function degraded(now: WatchedArray, missing: readonly ArrayMember[]): ArrayEvent {
-  const names = missing.length === 0 ? "" : `, without ${missing.map(who).join(", ")}`;
-  const message = `array ${now.name} is degraded: ${countMembers(now)}${names}`;
+function degradedEvent(current: WatchedArray, missing: readonly ArrayMember[]): ArrayEvent {
+  const names = missing.length === 0 ? "" : `, without ${missing.map(describeMember).join(", ")}`;
+  const message = `array ${current.name} is degraded: ${countMembers(current)}${names}`;
   return { kind: "array-degraded", severity: "warning", message };
 }
 
-const spareUsed = (now: WatchedArray, member: ArrayMember): ArrayEvent => ({
+const spareUsedEvent = (current: WatchedArray, member: ArrayMember): ArrayEvent => ({
   kind: "array-spare-used",
   severity: "warning",
-  message: `array ${now.name}: spare ${who(member)} takes the place of a member`,
+  message: `array ${current.name}: spare ${describeMember(member)} takes the place of a member`,
 });
 
-/** By serial where both have one: kernel names are handed on. */
-function sameMember(member: ArrayMember, others: readonly ArrayMember[]): ArrayMember | undefined {
+/** Matches members by serial number if both have one, because kernel names are reused. */
+function findSameMember(member: ArrayMember, others: readonly ArrayMember[]): ArrayMember | undefined {
   return others.find((other) =>
     member.serial !== undefined && other.serial !== undefined
       ? member.serial === other.serial
@@ -195,7 +217,7 @@ function sameMember(member: ArrayMember, others: readonly ArrayMember[]): ArrayM
   );
 }
 
-function who(member: Pick<ArrayMember, "device" | "serial">): string {
+function describeMember(member: Pick<ArrayMember, "device" | "serial">): string {
   if (member.serial === undefined) return member.device ?? "a disk";
   return member.device === undefined ? `serial ${member.serial}` : `serial ${member.serial} (${member.device})`;
 }

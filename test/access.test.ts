@@ -1,4 +1,7 @@
-/** The compiled `corium serve` as others meet it: curl, as docs/monitoring.md has it, and a colleague who is being revoked. */
+/**
+ * Tests access to the compiled `corium serve`: with curl as docs/monitoring.md describes, and by a user whose
+ * certificate is revoked.
+ */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
@@ -14,21 +17,21 @@ import { commandsOf, readGuide } from "./support/guides.ts";
 import { type Ran, runCctl } from "./support/run-cctl.ts";
 import { request } from "./fuzz/tls-client.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const program = daemonProgram();
 beforeAll(() => program.build(), 120_000);
 afterAll(() => program.dispose());
 
-interface Claimed {
+interface ClaimedNode {
   readonly daemon: Daemon;
   readonly operator: FakeHost;
   readonly cctl: (line: string) => Promise<Ran>;
 }
 
-/** As `node1`. */
-async function claimed(stateDir?: string): Promise<Claimed> {
+/** Starts a daemon and enrolls it as `node1`. */
+async function startClaimedNode(stateDir?: string): Promise<ClaimedNode> {
   const daemon = await program.start(stateDir);
   const operator = fakeHost({ nowMs: Date.now() });
   const cctl = (line: string): Promise<Ran> => runCctl(operator, line.split(" "));
@@ -47,7 +50,8 @@ async function withCertificate(mint: typeof mintServer, nowMs: number): Promise<
 }
 
 const page = await readGuide("docs/monitoring.md");
-const shownWith = (start: string): string => page.find(({ text }) => text.startsWith(start))?.text ?? "no such block";
+const findCodeBlock = (start: string): string =>
+  page.find(({ text }) => text.startsWith(start))?.text ?? "no such block";
 const NEXT_YEAR_MS = Date.now() + 365 * 86_400_000;
 
 for (const [what, stateDir, name] of [
@@ -55,19 +59,19 @@ for (const [what, stateDir, name] of [
   ["a node whose clock was a year ahead", () => withCertificate(mintNode, NEXT_YEAR_MS), /\.corium\.internal$/],
   ["a node of the first release", () => withCertificate(mintServer, Date.now()), /^corium$/],
 ] as const) {
-  testNeeding(["curl"], `the page's curl line verifies ${what}, and no other`, async () => {
-    const { daemon, operator, cctl } = await claimed(await stateDir());
+  testNeeding(["curl"], `the documented curl command verifies ${what}, and no other`, async () => {
+    const { daemon, operator, cctl } = await startClaimedNode(await stateDir());
     let printed = "";
     for (const [, ...argv] of page.filter(({ kind }) => kind === "sh").flatMap(commandsOf)) {
-      const ran = await cctl(argv.join(" "));
-      expect([argv, ran.status, ran.err]).toEqual([argv, 0, ""]);
-      printed = ran.out;
+      const result = await cctl(argv.join(" "));
+      expect([argv, result.status, result.err]).toEqual([argv, 0, ""]);
+      printed = result.out;
     }
     const serverName = /names (\S+)/.exec(printed)?.[1] ?? "";
     expect(serverName).toMatch(name);
-    const here = (text: string, port = daemon.port): string =>
+    const localize = (text: string, port = daemon.port): string =>
       text.replaceAll("10.0.0.5:7443", `127.0.0.1:${port}`).replaceAll("3f9c1a7be2d04c58.corium.internal", serverName);
-    for (const start of ["curl ", "scrape_configs:"]) expect(printed).toContain(here(shownWith(start)));
+    for (const start of ["curl ", "scrape_configs:"]) expect(printed).toContain(localize(findCodeBlock(start)));
 
     const cwd = mkdtempSync(join(program.folder, "curl-"));
     mkdirSync(join(cwd, "monitor/nodes"), { recursive: true });
@@ -78,30 +82,30 @@ for (const [what, stateDir, name] of [
       const child = Bun.spawn(["sh", "-c", line], { cwd, env: { PATH: process.env["PATH"] ?? "" }, stderr: "ignore" });
       return [await child.exited, await child.stdout.text()];
     };
-    expect(await curl(here(shownWith("curl ")))).toEqual([0, expect.stringContaining("corium_build_info{")]);
-    // 60: the peer's certificate can't be verified.
+    expect(await curl(localize(findCodeBlock("curl ")))).toEqual([0, expect.stringContaining("corium_build_info{")]);
+    // curl exits with 60 if it cannot verify the peer's certificate.
     const other = await program.start(await stateDir());
-    expect(await curl(here(shownWith("curl "), other.port))).toEqual([60, ""]);
-    expect(await curl(here(shownWith("curl ")).replace("https://", "https://x"))).toEqual([60, ""]);
+    expect(await curl(localize(findCodeBlock("curl "), other.port))).toEqual([60, ""]);
+    expect(await curl(localize(findCodeBlock("curl ")).replace("https://", "https://x"))).toEqual([60, ""]);
     await Promise.all([program.stop(daemon), program.stop(other)]);
   });
 }
 
-test("an earlier certificate that a wrong clock has dated is said to be of no use to curl", async () => {
-  const { daemon, cctl } = await claimed(await withCertificate(mintServer, NEXT_YEAR_MS));
-  const ran = await cctl("pki export node1");
-  expect([ran.status, ran.err]).toEqual([1, expect.stringContaining("was made by a wrong clock")]);
+test("reports that curl cannot use an old certificate dated by a wrong clock", async () => {
+  const { daemon, cctl } = await startClaimedNode(await withCertificate(mintServer, NEXT_YEAR_MS));
+  const result = await cctl("pki export node1");
+  expect([result.status, result.err]).toEqual([1, expect.stringContaining("was made by a wrong clock")]);
   await program.stop(daemon);
 });
 
 test("a damaged client certificate is named, and nothing is exported", async () => {
   const operator = fakeHost({ files: { "store/client.crt": "half" } });
-  const ran = await runCctl(operator, ["pki", "export", "--dir", "store"]);
-  expect([ran.status, ran.err]).toEqual([4, expect.stringContaining("no CA with a client certificate")]);
+  const result = await runCctl(operator, ["pki", "export", "--dir", "store"]);
+  expect([result.status, result.err]).toEqual([4, expect.stringContaining("no CA with a client certificate")]);
 });
 
-test("a revoked certificate loses its open connections before the revocation is answered, and stays out after a kill", async () => {
-  const { daemon, operator, cctl } = await claimed();
+test("revocation closes the certificate's open connections before responding, and survives a daemon kill", async () => {
+  const { daemon, operator, cctl } = await startClaimedNode();
   const pairOf = async (name: string) => {
     await cctl(`pki issue --to ${name} --name ${name} --role admin`);
     return {
@@ -110,7 +114,7 @@ test("a revoked certificate loses its open connections before the revocation is 
     };
   };
   const [bob, eve] = [await pairOf("bob"), await pairOf("eve")];
-  /** Resolves once something is answered. */
+  /** Opens a connection, sends a request head and resolves once response headers arrive. */
   const open = async ({ certificate: cert, privateKey: key }: typeof bob, head: string) => {
     const socket = connect({ host: "127.0.0.1", port: daemon.port, cert, key, rejectUnauthorized: false });
     let received = "";
@@ -122,31 +126,34 @@ test("a revoked certificate loses its open connections before the revocation is 
     await until(/\r\n\r\n/);
     return { socket, closed, until, received: () => received };
   };
-  const revenge = JSON.stringify({ certificates: [{ serial: new X509Certificate(eve.certificate).serialNumber }] });
+  const revokeEveBody = JSON.stringify({
+    certificates: [{ serial: new X509Certificate(eve.certificate).serialNumber }],
+  });
   const [idle, stream, sending, bystander] = await Promise.all([
     open(bob, "GET /v1/health HTTP/1.1"),
     open(bob, "GET /v1/audit?follow=true HTTP/1.1"),
     open(
       bob,
-      `POST /v1/ca/revoke HTTP/1.1\r\nexpect: 100-continue\r\ncontent-type: application/json\r\ncontent-length: ${revenge.length}`,
+      `POST /v1/ca/revoke HTTP/1.1\r\nexpect: 100-continue\r\ncontent-type: application/json\r\ncontent-length: ${revokeEveBody.length}`,
     ),
     open(eve, "GET /v1/audit?follow=true HTTP/1.1"),
   ]);
-  const told = bystander.until(/"outcome":"revoked /);
+  const revocationLogged = bystander.until(/"outcome":"revoked /);
 
-  const began = performance.now();
+  const startMs = performance.now();
   expect((await cctl("pki revoke bob --yes")).out).toContain("told; 3 open connections ended");
   idle.socket.write("GET /v1/health HTTP/1.1\r\nhost: node\r\n\r\n");
-  sending.socket.write(revenge);
+  sending.socket.write(revokeEveBody);
   const closedAt = await Promise.all([idle.closed, stream.closed, sending.closed]);
   process.stderr.write(
-    `3 connections were closed ${Math.round(Math.max(...closedAt) - began)} ms after cctl pki revoke began\n`,
+    `3 connections were closed ${Math.round(Math.max(...closedAt) - startMs)} ms after cctl pki revoke began\n`,
   );
-  // Not even a refusal, nor the entry of the audit that is written before the answer.
+  // The revoked connections receive nothing more: no refusal, and not the audit entry that is written before the
+  // response.
   const statuses = [idle, stream, sending].map(({ received }) => received().match(/HTTP\/1\.1 \d+/g));
   expect(statuses).toEqual([["HTTP/1.1 200"], ["HTTP/1.1 200"], ["HTTP/1.1 100"]]);
   expect(stream.received()).not.toContain("revoked");
-  await told;
+  await revocationLogged;
   bystander.socket.destroy();
 
   await program.stop(daemon, "SIGKILL");

@@ -1,6 +1,6 @@
 /**
- * Holds docs/architecture.md: the table of rooms there is read here, so that the page can't drift from the code.
- * Each rule is a function from sources to complaints and is first shown a planted fault that it must find.
+ * Enforces docs/architecture.md. The table of layers is read from that page, so the page cannot drift from the code.
+ * Each rule maps sources to violations, and is first tested against a deliberate violation that it must find.
  */
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ const root = join(import.meta.dir, "..");
 
 type Sources = ReadonlyMap<string, string>;
 
-/** Beside lib/host/, state/ and composition roots, these files touch the machine. */
+/** The files that may have side effects, in addition to lib/host/, state/ and the composition roots. */
 const effectful = [
   "supervisor/server/listener.ts",
   "cctl/ui/bundle.ts",
@@ -25,13 +25,16 @@ const effectful = [
 const isEffectful = (file: string): boolean =>
   effectful.some((named) => file === named || (named.endsWith("/") && file.startsWith(named)));
 
-/** Keys are made by WebCrypto, which has no seam for somebody else's randomness. */
+/** WebCrypto generates these keys, and it cannot be given an injected source of randomness. */
 const randomFiles = ["lib/pki/issue.ts"];
 
 const isTest = (file: string): boolean => file.startsWith("test/") || file.endsWith(".test.ts");
 const isRoot = (file: string): boolean => file === "main.ts" || file.endsWith(".main.ts");
 
-/** Comments may name what code may not use. Good enough for formatted code: no `//` in our strings but in URLs. */
+/**
+ * Strips comments, which may mention things that code must not use. A regular expression is enough, because our strings
+ * contain `//` only in URLs.
+ */
 const withoutComments = (text: string): string =>
   text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|[^:"'`\w])\/\/.*$/gm, "$1");
 
@@ -66,8 +69,8 @@ function levelsOf(page: string): ReadonlyMap<string, number> {
 const LAYERED = /^(lib|provision|supervisor|cctl)\/[^/]+\//;
 const DOMAINS = /^(disks|raid|luks|wireguard|k0s|lib\/(bundle|archive|client))\//;
 
-function brokenImports(sources: Sources, levels: ReadonlyMap<string, number>): string[] {
-  const complaints: string[] = [];
+function findLayerViolations(sources: Sources, levels: ReadonlyMap<string, number>): string[] {
+  const violations: string[] = [];
   const longestFirst = [...levels.keys()].toSorted((a, b) => b.length - a.length);
   const moduleOf = (file: string): string =>
     longestFirst.find((path) => file.startsWith(path) && LAYERED.test(path) === LAYERED.test(file)) ?? "";
@@ -77,32 +80,32 @@ function brokenImports(sources: Sources, levels: ReadonlyMap<string, number>): s
     if (isTest(file)) continue;
     const from = levelOf(file);
     if (from === undefined) {
-      complaints.push(`${file}: its directory is not in the table of docs/architecture.md`);
+      violations.push(`${file}: its directory is not in the table of docs/architecture.md`);
       continue;
     }
     for (const { to, isType } of edgesOf(file, text)) {
       if (to.startsWith("node_modules/") || to === "package.json") continue;
       const level = levelOf(to);
-      if (level === undefined || isTest(to)) complaints.push(`${file}: imports ${to}, which is in no layer`);
+      if (level === undefined || isTest(to)) violations.push(`${file}: imports ${to}, which is in no layer`);
       else if (moduleOf(to) !== moduleOf(file) && level >= from)
-        complaints.push(`${file}: imports ${to}, not below it`);
+        violations.push(`${file}: imports ${to}, not below it`);
       if (to.startsWith("lib/host/") && !file.startsWith("lib/host/") && !isRoot(file) && !isEffectful(file)) {
-        complaints.push(`${file}: imports ${to}; only composition roots make a host, all else takes the port`);
+        violations.push(`${file}: imports ${to}; only composition roots make a host, all else takes the port`);
       }
       const isRow = isType && to === "state/model.ts";
-      if (DOMAINS.test(file) && to.startsWith("state/") && !isRow) complaints.push(`${file}: imports the state`);
+      if (DOMAINS.test(file) && to.startsWith("state/") && !isRow) violations.push(`${file}: imports the state`);
     }
   }
-  return complaints;
+  return violations;
 }
 
-function cycles(sources: Sources): string[] {
-  const complaints: string[] = [];
+function findCycles(sources: Sources): string[] {
+  const violations: string[] = [];
   const state = new Map<string, "open" | "closed">();
   const visit = (file: string, trail: readonly string[]): void => {
     if (state.get(file) === "closed") return;
     if (state.get(file) === "open") {
-      complaints.push([...trail.slice(trail.indexOf(file)), file].join(" → "));
+      violations.push([...trail.slice(trail.indexOf(file)), file].join(" → "));
       return;
     }
     state.set(file, "open");
@@ -110,7 +113,7 @@ function cycles(sources: Sources): string[] {
     state.set(file, "closed");
   };
   for (const file of sources.keys()) visit(file, []);
-  return complaints;
+  return violations;
 }
 
 const effects: readonly (readonly [RegExp, string])[] = [
@@ -122,72 +125,76 @@ const effects: readonly (readonly [RegExp, string])[] = [
   [/\bMath\.random\b|\brandomBytes\b|\brandomUUID\b|\bgetRandomValues\b/, "randomness"],
 ];
 
-/** Everything in the sources that reaches outside without going through a port. */
-function strayEffects(sources: Sources): string[] {
-  const complaints: string[] = [];
+/** Finds side effects that bypass the host interface. */
+function findStrayEffects(sources: Sources): string[] {
+  const violations: string[] = [];
   for (const [file, text] of sources) {
     const isEdge = isTest(file) || isRoot(file) || isEffectful(file) || /^(lib\/host|state)\//.test(file);
     const code = withoutComments(text);
     for (const [pattern, what] of isEdge ? [] : effects) {
       if (pattern.test(code) && !(what === "randomness" && randomFiles.includes(file)))
-        complaints.push(`${file}: ${what}`);
+        violations.push(`${file}: ${what}`);
     }
     if (file !== "lib/host/process.ts" && !isTest(file) && !isEffectful(file) && /\bprocess\.(argv|env)\b/.test(code)) {
-      complaints.push(`${file}: argv and environment are read by lib/host/process.ts only`);
+      violations.push(`${file}: argv and environment are read by lib/host/process.ts only`);
     }
   }
-  return complaints;
+  return violations;
 }
 
-/** A file acts when it waits for the machine or calls a port of it. Every other file decides. */
-const acts = (text: string): boolean =>
+/** A file acts if it is asynchronous or calls the host interface. Every other file only decides. */
+const hasEffects = (text: string): boolean =>
   /\basync\b|\bawait\b|\): Promise<.*(=>|\{)$|\bhost\.(clock|exec|files|http|random|systemd)\b/m.test(
     withoutComments(text),
   );
 
-/** Files whose names promise that they decide. */
+/** Matches the file names that are reserved for pure code. */
 const DECIDING = /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.ts$|\/plan\.ts$|^(lib\/core|api)\//;
 
-/** Tables that list what acts, and call none of it. */
+/** These files only list functions that act, and call none of them. */
 const TABLES = ["supervisor/server/routes/all.ts", "lib/host/real.ts"];
 
-/** The page of `cctl ui` runs in a browser: its components use each other, whether they call cctl or not. */
+/** The `cctl ui` page runs in a browser, so its components may import each other whether or not they call cctl. */
 const isPage = (file: string): boolean => file.startsWith("cctl/ui/page/");
 
-/** Edges from a file that decides to one that acts; without any, no longer way leads there either. */
-function decidersThatAct(sources: Sources): string[] {
+/** Finds imports from a pure file to one that acts. If there is no direct import, there is no indirect one either. */
+function findImpureDeciders(sources: Sources): string[] {
   return [...sources]
     .filter(([file]) => !isTest(file) && !isRoot(file) && !isEffectful(file) && !TABLES.includes(file) && !isPage(file))
     .flatMap(([file, text]) => {
-      if (acts(text)) return DECIDING.test(file) ? [`${file}: acts`] : [];
+      if (hasEffects(text)) return DECIDING.test(file) ? [`${file}: acts`] : [];
       return edgesOf(file, text)
-        .filter(({ to, isType }) => !isType && acts(sources.get(to) ?? ""))
+        .filter(({ to, isType }) => !isType && hasEffects(sources.get(to) ?? ""))
         .map(({ to }) => `${file}: uses ${to}, which acts`);
     });
 }
 
-/** Calls of k0s that go around the door, which gives each of them an end. */
-function strayCalls(sources: Sources): string[] {
-  const door = "k0s/call.ts";
+/** Finds k0s calls that bypass k0s/call.ts, which gives every call a timeout. */
+function findDirectK0sCalls(sources: Sources): string[] {
+  const wrapper = "k0s/call.ts";
   return [...sources]
-    .filter(([file]) => !isTest(file) && file !== door && !file.startsWith("iso/build"))
+    .filter(([file]) => !isTest(file) && file !== wrapper && !file.startsWith("iso/build"))
     .map(([file, text]) => [file, withoutComments(text)] as const)
     .filter(([, code]) => /\bexec\(/.test(code))
     .filter(([, code]) => /\bK0S_BINARY\b|\/bin\/k0s\b|\bargv\b[^\n]*\["k0s"|\bexec\([^)]*\bshownK0s\b/.test(code))
-    .map(([file]) => `${file}: k0s is called through ${door}`);
+    .map(([file]) => `${file}: k0s is called through ${wrapper}`);
 }
 
-/** Files that write operations, or look for those that were cut off, past the runner. */
-function strayOperations(sources: Sources): string[] {
-  // The second wraps the repository below the runner, for a disk that can't be written.
+/** Finds files that bypass the runner to write operations or to look for interrupted ones. */
+function findDirectOperationWrites(sources: Sources): string[] {
+  // The second file wraps the repository below the runner, to handle an unwritable disk.
   const allowed = ["state/runner.ts", "supervisor/node/steady-state.ts"];
-  const byHand = /\boperations\s*\??\.(begin|plan|step|message|phase|end|adopt|abandoned)\b|\} = [\w.?]*\boperations;/;
+  const directAccess =
+    /\boperations\s*\??\.(begin|plan|step|message|phase|end|adopt|abandoned)\b|\} = [\w.?]*\boperations;/;
   return [...sources]
-    .filter(([file, text]) => !isTest(file) && !allowed.includes(file) && byHand.test(withoutComments(text)))
+    .filter(([file, text]) => !isTest(file) && !allowed.includes(file) && directAccess.test(withoutComments(text)))
     .map(([file]) => file);
 }
 
-/** What Bun has and Node 22 has not: its own modules and objects, and the newest of the language, which the types allow. */
+/**
+ * Matches features that Bun has but Node 22 lacks: Bun's own modules and globals, and recent language additions that
+ * the type definitions allow.
+ */
 const NOT_ON_NODE = [
   /\bBun\.\w+|"(bun(:\w+)?|better-sqlite3[^"]*)"|\bimport\.meta\.(dir|file|path|main|require)\b|\btype: "file"/,
   /\.(to|from|setFrom)(Base64|Hex)\(|\.getOrInsert|\b(Promise\.try|RegExp\.escape|Error\.isError|Math\.sumPrecise)\b/,
@@ -195,20 +202,23 @@ const NOT_ON_NODE = [
   /\.valid(To|From)Date\b/,
 ];
 
-/** Among the files that the entry point reaches. A macro runs while the program is built. */
-function notOnNode(sources: Sources, entry: string): string[] {
+/**
+ * Finds Bun-only features in the files reachable from the entry point. Macro imports are skipped because they run at
+ * build time.
+ */
+function findNodeIncompatibilities(sources: Sources, entry: string): string[] {
   const reached = new Set([entry]);
-  const complaints: string[] = [];
+  const violations: string[] = [];
   for (const file of reached) {
     const text = (sources.get(file) ?? "").replace(/^import .* with \{ type: "macro" \};$/gm, "");
     for (const { to, isType } of edgesOf(file, text)) if (!isType) reached.add(to);
     const found = NOT_ON_NODE.map((pattern) => pattern.exec(withoutComments(text))?.[0]).find(Boolean);
-    if (found !== undefined) complaints.push(`${file}: ${found}`);
+    if (found !== undefined) violations.push(`${file}: ${found}`);
   }
-  return complaints;
+  return violations;
 }
 
-function badNames(sources: Sources): string[] {
+function findBadFileNames(sources: Sources): string[] {
   const words = /(^|-)(utils?|helpers?|managers?|drivers?|common|misc)(-|$)/;
   return [...sources.keys()].flatMap((file) => {
     const name = (file.split("/").at(-1) ?? "").replace(/\.ts$/, "");
@@ -237,18 +247,18 @@ async function readSources(): Promise<Sources> {
 
 const sources = await readSources();
 const levels = levelsOf(await Bun.file(join(root, "docs/architecture.md")).text());
-const planted = (entries: Record<string, string>): Sources => new Map(Object.entries(entries));
+const fakeSources = (entries: Record<string, string>): Sources => new Map(Object.entries(entries));
 
 describe("architecture", () => {
-  test("the table of rooms is read", () => {
+  test("parses the table of layers", () => {
     expect(levels.get("lib/core/")).toBe(0);
     expect(levels.get("wireguard/")).toBe(3);
     expect(levels.get("supervisor/upgrade/auto/")).toBe(22);
     expect(sources.size).toBeGreaterThan(15);
   });
 
-  test("imports go down only, siblings do not know each other", () => {
-    const faults = planted({
+  test("imports only go down, never to a sibling", () => {
+    const faults = fakeSources({
       "lib/core/a.ts": 'import type { X } from "../../config/b.ts";\n',
       "raid/a.ts": 'import { x } from "../disks/b.ts";\n',
       "k0s/a.ts": 'import type { S } from "../state/open.ts";\nimport type { R } from "../state/model.ts";\n',
@@ -263,18 +273,18 @@ describe("architecture", () => {
       "raid/types.ts": 'import {\n  type X,\n  y,\n} from "../wireguard/plan.ts";\n',
       "api/wire.ts": 'import type { X } from "../supervisor/server/app.ts";\n',
     });
-    expect(brokenImports(faults, levels)).toHaveLength(13);
-    expect(brokenImports(sources, levels)).toEqual([]);
+    expect(findLayerViolations(faults, levels)).toHaveLength(13);
+    expect(findLayerViolations(sources, levels)).toEqual([]);
   });
 
-  test("the page of cctl ui takes nothing of the program but its model, and nothing is taken of it", () => {
-    const crossings = (of: Sources): readonly string[] =>
-      [...of].flatMap(([file, text]) =>
+  test("the cctl ui page imports only its model from the program, and nothing imports the page", () => {
+    const crossings = (files: Sources): readonly string[] =>
+      [...files].flatMap(([file, text]) =>
         edgesOf(file, text)
           .filter(({ to }) => isPage(file) !== isPage(to) && !["cctl/ui/model.ts", "lib/core/result.ts"].includes(to))
           .map(({ to }) => `${file}: imports ${to}`),
       );
-    const faults = planted({
+    const faults = fakeSources({
       "cctl/ui/page/a.tsx": 'import { x } from "../../client.ts";\nimport { y } from "../model.ts";\n',
       "cctl/ui/b.ts": 'import { x } from "./page/a.tsx";\n',
     });
@@ -283,17 +293,17 @@ describe("architecture", () => {
   });
 
   test("no cycles", () => {
-    const faults = planted({
+    const faults = fakeSources({
       "config/a.ts": 'import { b } from "./b.ts";\n',
       "config/b.ts": 'export { c } from "./c.ts";\n',
       "config/c.ts": 'import { a } from "./a.ts";\n',
     });
-    expect(cycles(faults)).toEqual(["config/a.ts → config/b.ts → config/c.ts → config/a.ts"]);
-    expect(cycles(sources)).toEqual([]);
+    expect(findCycles(faults)).toEqual(["config/a.ts → config/b.ts → config/c.ts → config/a.ts"]);
+    expect(findCycles(sources)).toEqual([]);
   });
 
   test("only the edges touch files, processes, clock, randomness, argv and environment", () => {
-    const faults = planted({
+    const faults = fakeSources({
       "raid/a.ts":
         'import { readFileSync } from "node:fs";\nconst at = Date.now();\n// Math.random is only named here\n',
       "k0s/run.ts": 'Bun.spawn(["k0s"]);\nconst at = new Date();\n',
@@ -301,7 +311,7 @@ describe("architecture", () => {
       "lib/host/files.ts": 'import { readFileSync } from "node:fs";\n',
       "config/a.ts": "const at = new Date(nowMs);\n",
     });
-    expect(strayEffects(faults).map((line) => line.split(":")[0])).toEqual([
+    expect(findStrayEffects(faults).map((line) => line.split(":")[0])).toEqual([
       "raid/a.ts",
       "raid/a.ts",
       "k0s/run.ts",
@@ -309,12 +319,12 @@ describe("architecture", () => {
       "supervisor/server/app.ts",
       "supervisor/server/app.ts",
     ]);
-    expect(strayEffects(sources)).toEqual([]);
+    expect(findStrayEffects(sources)).toEqual([]);
   });
 
-  test("one program with one SQLite opens the database, never a second engine beside it", () => {
-    const engines = (of: Sources): readonly string[] =>
-      [...of]
+  test("only one SQLite engine opens the database", () => {
+    const engines = (files: Sources): readonly string[] =>
+      [...files]
         .filter(
           ([file, text]) =>
             !isTest(file) &&
@@ -322,24 +332,24 @@ describe("architecture", () => {
             /"(?:(?:bun|node):sqlite|better-sqlite3\/)|\bopenDatabase\(/.test(withoutComments(text)),
         )
         .map(([file]) => file);
-    expect(engines(planted({ "cctl/a.ts": 'import { Database } from "bun:sqlite";\n' }))).toEqual(["cctl/a.ts"]);
-    expect(engines(planted({ "cctl/b.ts": "const database = openDatabase(path);\n" }))).toEqual(["cctl/b.ts"]);
+    expect(engines(fakeSources({ "cctl/a.ts": 'import { Database } from "bun:sqlite";\n' }))).toEqual(["cctl/a.ts"]);
+    expect(engines(fakeSources({ "cctl/b.ts": "const database = openDatabase(path);\n" }))).toEqual(["cctl/b.ts"]);
     expect(engines(sources)).toEqual(["state/erase.ts", "state/open.ts", "state/sqlite.ts"]);
   });
 
   test("a file that decides never uses one that acts", () => {
-    const faults = planted({
+    const faults = fakeSources({
       "raid/plan.ts": "export async function plan() {}\n",
       "raid/run.ts": 'import { x } from "./parse.ts";\nexport async function run() {}\n',
       "raid/parse.ts": '/** never async */\nimport type { X } from "./run.ts";\n',
       "raid/report.ts": 'import { run } from "./run.ts";\n',
     });
-    expect(decidersThatAct(faults)).toEqual(["raid/plan.ts: acts", "raid/report.ts: uses raid/run.ts, which acts"]);
-    expect(decidersThatAct(sources)).toEqual([]);
+    expect(findImpureDeciders(faults)).toEqual(["raid/plan.ts: acts", "raid/report.ts: uses raid/run.ts, which acts"]);
+    expect(findImpureDeciders(sources)).toEqual([]);
   });
 
-  test("no call of k0s goes around the door that gives it an end", () => {
-    const faults = planted({
+  test("every k0s call goes through the wrapper that adds a timeout", () => {
+    const faults = fakeSources({
       "k0s/a/run.ts": 'await host.exec({ argv: [K0S_BINARY, "etcd", "member-list"] });\n',
       "provision/run.ts": 'const argv = ["k0s", "status"];\nawait host.exec({ argv });\n',
       "supervisor/a.ts": 'await host.exec({ argv: ["/usr/bin/k0s", "status"], timeoutMs: 1 });\n',
@@ -347,43 +357,46 @@ describe("architecture", () => {
       "apply/plan.ts": 'const shown = shownK0s("status");\n',
       "k0s/call.ts": "return host.exec({ argv: [K0S_BINARY, ...args], timeoutMs });\n",
     });
-    expect(strayCalls(faults)).toHaveLength(4);
-    expect(strayCalls(sources)).toEqual([]);
+    expect(findDirectK0sCalls(faults)).toHaveLength(4);
+    expect(findDirectK0sCalls(sources)).toEqual([]);
   });
 
   test("cctl reaches nothing that Node 22 lacks", () => {
-    const faults = planted({
+    const faults = fakeSources({
       "cctl/a.ts": 'import { b } from "./b.ts";\nimport type { D } from "./d.ts";\nawait import("./c.ts");\n',
       "cctl/b.ts": "Bun.stringWidth(text);\n",
       "cctl/c.ts": "bytes.toBase64();\n",
       "cctl/d.ts": 'import { dlopen } from "bun:ffi";\n',
     });
-    expect(notOnNode(faults, "cctl/a.ts")).toEqual(["cctl/b.ts: Bun.stringWidth", "cctl/c.ts: .toBase64("]);
+    expect(findNodeIncompatibilities(faults, "cctl/a.ts")).toEqual([
+      "cctl/b.ts: Bun.stringWidth",
+      "cctl/c.ts: .toBase64(",
+    ]);
     expect(sources.has("cctl/standalone.main.ts")).toBe(true);
-    expect(notOnNode(sources, "cctl/standalone.main.ts")).toEqual([]);
+    expect(findNodeIncompatibilities(sources, "cctl/standalone.main.ts")).toEqual([]);
   });
 
   test("only the runner begins, steps and ends operations", () => {
-    const faults = planted({
+    const faults = fakeSources({
       "apply/a.ts": "state.operations.begin(input);\n",
       "apply/b.ts": "state?.operations\n  .end(id, outcome, atMs);\n",
       "apply/c.ts": "const { step } = state.operations;\n",
       "api/reads.ts": "state.operations.running();\n",
     });
-    expect(strayOperations(faults)).toEqual(["apply/a.ts", "apply/b.ts", "apply/c.ts"]);
-    expect(strayOperations(sources)).toEqual([]);
+    expect(findDirectOperationWrites(faults)).toEqual(["apply/a.ts", "apply/b.ts", "apply/c.ts"]);
+    expect(findDirectOperationWrites(sources)).toEqual([]);
   });
 
   test("files are kebab-case and named after their job; nothing is exported by default", () => {
     const names = ["kit/appError.ts", "kit/index.ts", "raid/utils.ts", "disks/disk-helper.ts", "k0s/serve.main.ts"];
-    expect(badNames(planted(Object.fromEntries(names.map((name) => [name, ""]))))).toHaveLength(4);
-    expect(badNames(sources)).toEqual([]);
-    expect(defaultExports(planted({ "a.ts": "export default 1;\n" }))).toHaveLength(1);
+    expect(findBadFileNames(fakeSources(Object.fromEntries(names.map((name) => [name, ""]))))).toHaveLength(4);
+    expect(findBadFileNames(sources)).toEqual([]);
+    expect(defaultExports(fakeSources({ "a.ts": "export default 1;\n" }))).toHaveLength(1);
     expect(defaultExports(sources)).toEqual([]);
   });
 
   test("files over 500 lines are split; those over 300 are listed", () => {
-    expect(lineCounts(planted({ "a.ts": "1\n2\n" }))).toEqual([["a.ts", 2]]);
+    expect(lineCounts(fakeSources({ "a.ts": "1\n2\n" }))).toEqual([["a.ts", 2]]);
     const long = lineCounts(sources).filter(([, lines]) => lines > 300);
     for (const [file, lines] of long) process.stderr.write(`${file}: ${lines} lines, explain itself in review\n`);
     expect(long.filter(([, lines]) => lines > 500)).toEqual([]);

@@ -1,4 +1,4 @@
-/** Every case of testdata/cases/diff.jsonl, through `corium diff` itself. */
+/** Runs every case in testdata/cases/diff.jsonl through `corium diff`. */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,16 +10,16 @@ import { readCases } from "./support/cases.ts";
 
 const cases = readCases<DiffCase>("diff");
 
-const folder = mkdtempSync(join(tmpdir(), "corium-diff-"));
-afterAll(() => rmSync(folder, { recursive: true }));
-const diff = async (one: DiffCase): Promise<object> => {
-  const [baseline, proposal] = [join(folder, "baseline.yaml"), join(folder, "proposal.yaml")];
-  writeFileSync(baseline, one.baseline);
-  writeFileSync(proposal, one.proposal);
-  const said = { out: "", err: "" };
+const directory = mkdtempSync(join(tmpdir(), "corium-diff-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+const diff = async (testCase: DiffCase): Promise<object> => {
+  const [baseline, proposal] = [join(directory, "baseline.yaml"), join(directory, "proposal.yaml")];
+  writeFileSync(baseline, testCase.baseline);
+  writeFileSync(proposal, testCase.proposal);
+  const output = { out: "", err: "" };
   const io: CommandIo = {
-    out: (text) => void (said.out += text),
-    err: (text) => void (said.err += text),
+    out: (text) => void (output.out += text),
+    err: (text) => void (output.err += text),
     readStdin: async () => "",
     env: {},
     isTerminal: false,
@@ -27,16 +27,16 @@ const diff = async (one: DiffCase): Promise<object> => {
     signal: new AbortController().signal,
   };
   const exit = await diffCommand(["--output", "json", baseline, proposal], io);
-  expect(said.out === "" ? said.err : "").toBe("");
-  const diff = JSON.parse(said.out) as DiffCase & { readonly removed: readonly { readonly name: string }[] };
+  expect(output.out === "" ? output.err : "").toBe("");
+  const diff = JSON.parse(output.out) as DiffCase & { readonly removed: readonly { readonly name: string }[] };
   const { result, restarts } = diff;
   const fields = diff.fields.map(({ path, class: fieldClass }) => ({ path, class: fieldClass }));
   const removed = (diff.removed as readonly { readonly name: string }[]).map(({ name }) => name);
   return { result, fields, removed, restarts, exit };
 };
-for (const one of cases) {
-  const { result, fields, removed, restarts, exit } = one;
-  test(`diff: ${one.name}`, async () => {
-    expect(await diff(one)).toEqual({ result, fields, removed, restarts, exit });
+for (const testCase of cases) {
+  const { result, fields, removed, restarts, exit } = testCase;
+  test(`diff: ${testCase.name}`, async () => {
+    expect(await diff(testCase)).toEqual({ result, fields, removed, restarts, exit });
   });
 }

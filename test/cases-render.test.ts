@@ -1,4 +1,4 @@
-/** Every case of testdata/cases/render.jsonl, through the same functions as `corium render`. */
+/** Runs every case in testdata/cases/render.jsonl through the functions that `corium render` uses. */
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
@@ -19,38 +19,44 @@ interface RenderCase {
 const cases = readCases<RenderCase>("render");
 const NOW = Date.UTC(2026, 5, 1);
 
-/** An empty map equals an absent one; chart values are compared by what they say, in both versions of YAML. */
-function normal(value: unknown, key?: string): unknown {
+/**
+ * Normalizes a config for comparison. Empty maps are dropped, and chart values are parsed and must mean the same in
+ * YAML 1.1 and 1.2.
+ */
+function normalize(value: unknown, key?: string): unknown {
   if (key === "values" && typeof value === "string") {
-    const [old, now] = [parse(value, { version: "1.1" }), parse(value, { version: "1.2" })] as unknown[];
-    expect(old).toEqual(now);
-    return now;
+    const [yaml11, yaml12] = [parse(value, { version: "1.1" }), parse(value, { version: "1.2" })] as unknown[];
+    expect(yaml11).toEqual(yaml12);
+    return yaml12;
   }
-  if (Array.isArray(value)) return value.map((item) => normal(item));
+  if (Array.isArray(value)) return value.map((item) => normalize(item));
   if (typeof value !== "object" || value === null) return value;
-  const entries = Object.entries(value).map(([name, item]) => [name, normal(item, name)] as const);
+  const entries = Object.entries(value).map(([name, item]) => [name, normalize(item, name)] as const);
   const isEmpty = (item: unknown): boolean =>
     typeof item === "object" && item !== null && Object.keys(item).length === 0;
   return Object.fromEntries(entries.filter(([, item]) => !isEmpty(item)));
 }
 
-for (const one of cases) {
-  test(`render: ${one.name}`, () => {
-    const { document, findings } = parseDocument(one.document, { nowMs: NOW });
+for (const testCase of cases) {
+  test(`render: ${testCase.name}`, () => {
+    const { document, findings } = parseDocument(testCase.document, { nowMs: NOW });
     expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
     if (document === undefined) throw new Error("no document");
-    const { hostname } = one;
-    const addresses = addressesToRecord(document, one.address ?? undefined);
+    const { hostname } = testCase;
+    const addresses = addressesToRecord(document, testCase.address ?? undefined);
     const rendered = renderNode({ document, hostname, machineId: "0123", addresses });
     const text = rendered.files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content;
-    if (one.k0sYaml === null) expect(text).toBeUndefined();
+    if (testCase.k0sYaml === null) expect(text).toBeUndefined();
     else {
-      const [old, now] = [parse(text ?? "", { version: "1.1" }), parse(text ?? "", { version: "1.2" })] as unknown[];
-      expect(old).toEqual(now);
-      expect(normal(now)).toEqual(normal(one.k0sYaml));
+      const [yaml11, yaml12] = [
+        parse(text ?? "", { version: "1.1" }),
+        parse(text ?? "", { version: "1.2" }),
+      ] as unknown[];
+      expect(yaml11).toEqual(yaml12);
+      expect(normalize(yaml12)).toEqual(normalize(testCase.k0sYaml));
       const filled = parse((text ?? "").replace(/<secret:[^>]+>/g, "xxxxxxxx")) as unknown;
       expect(clusterConfigViolations(filled)).toEqual([]);
     }
-    expect(rendered.argv.map((argv) => argv.slice(argv.indexOf("install")))).toEqual([[...one.argv]]);
+    expect(rendered.argv.map((argv) => argv.slice(argv.indexOf("install")))).toEqual([[...testCase.argv]]);
   });
 }

@@ -1,4 +1,7 @@
-/** What the guides say can be done, can be done. test/stories/guides.test.ts runs their cctl commands on a node. */
+/**
+ * Checks that the guides' documents and commands are valid. test/stories/guides.test.ts runs their cctl commands on a
+ * node.
+ */
 import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -32,25 +35,25 @@ describe("the guides", () => {
     }
   });
 
-  test("each command is one", () => {
+  test("each command exists", () => {
     for (const block of blocks.filter(({ kind }) => kind === "sh")) {
       for (const [program, ...argv] of commandsOf(block)) {
-        const place = `${block.page}:${block.line}`;
-        if (program === "cctl") expect([place, interpret(argv).ok]).toEqual([place, true]);
-        else if (program === "./dev") expect([place, script.includes(`\n  ${argv[0]}`)]).toEqual([place, true]);
-        else expect([place, program]).toEqual([place, program === "npm" ? "npm" : "corium"]);
+        const location = `${block.page}:${block.line}`;
+        if (program === "cctl") expect([location, interpret(argv).ok]).toEqual([location, true]);
+        else if (program === "./dev") expect([location, script.includes(`\n  ${argv[0]}`)]).toEqual([location, true]);
+        else expect([location, program]).toEqual([location, program === "npm" ? "npm" : "corium"]);
       }
     }
   });
 
-  test("no page holds both sides of a merge", async () => {
+  test("no page contains merge conflict markers", async () => {
     const unmerged: string[] = [];
     for (const page of pages) if (/^<{7} /m.test(await Bun.file(join(root, page)).text())) unmerged.push(page);
     expect(unmerged).toEqual([]);
   });
 
-  test("two decisions had one number", () => {
+  test("every ADR has a unique number", () => {
     const numbers = readdirSync(join(root, "docs/adr")).map((name) => name.slice(0, 4));
-    expect(numbers.filter((number, at) => numbers.indexOf(number) !== at)).toEqual([]);
+    expect(numbers.filter((number, index) => numbers.indexOf(number) !== index)).toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-/** Every document of docs/examples and of the guides' folder is what it says it is. A new one is covered by being there. */
+/** Checks every document in docs/examples and in the guides' directory. New files are picked up automatically. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import type { Document } from "../config/document.ts";
@@ -14,14 +14,14 @@ import { mintAuthority } from "../lib/pki/issue.ts";
 import { fakeApi, fakeCode } from "./support/fake-api.ts";
 import { examplesFolder, readExamples } from "./support/examples.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const examples = readExamples();
 const names = examples.map(({ name }) => name);
 
-/** Every file of the node that a secret of the document comes from. */
-const filesOf = (document: Document): readonly string[] =>
+/** Lists every file on the node that the document reads a secret from. */
+const listSecretFiles = (document: Document): readonly string[] =>
   [...secretFields(document), { source: document.api?.operatorCAFrom }].flatMap(({ source }) =>
     [source?.file, source?.authFile].flatMap((path) => path ?? []),
   );
@@ -49,7 +49,7 @@ describe("docs/examples", () => {
     expect(names.filter((name) => !/^\d\d-[a-z-]+\.yaml$/.test(name))).toEqual([]);
   });
 
-  test("they promised backups, upgrades and pools that this release does not carry out", () => {
+  test("each feature that this release does not implement is marked with a Not yet comment", () => {
     const warned = examples.flatMap(({ name, text, parsed }) =>
       parsed.findings.filter(({ code }) => code === "not-yet").map(({ message }) => ({ name, text, message })),
     );
@@ -68,16 +68,18 @@ describe("docs/examples", () => {
     expect(roles).toEqual(new Set(["single", "controller", "controller+worker", "worker", undefined]));
   });
 
-  test.each(names)("%s is valid, and all that is said is what this release does not do yet", async (name) => {
+  test.each(names)("%s is valid, with warnings only for features that are not implemented yet", async (name) => {
     const { status, out } = await run(validateCommand, ["--output", "json", join(examplesFolder, name)]);
-    const [said] = JSON.parse(out) as [{ valid: boolean; problems: { code: string }[] }];
-    expect(said).toMatchObject({ valid: true, problems: said.problems.map(() => ({ code: "not-yet" })) });
+    const [report] = JSON.parse(out) as [{ valid: boolean; problems: { code: string }[] }];
+    expect(report).toMatchObject({ valid: true, problems: report.problems.map(() => ({ code: "not-yet" })) });
     expect(status).toBe(0);
   });
 
-  const wanting = examples.filter(({ parsed }) => parsed.document && filesOf(parsed.document).length > 0);
-  test.each(wanting.map(({ name }) => name))(
-    "%s names files that nothing could bring to a clean machine",
+  const withSecretFiles = examples.filter(
+    ({ parsed }) => parsed.document && listSecretFiles(parsed.document).length > 0,
+  );
+  test.each(withSecretFiles.map(({ name }) => name))(
+    "%s gets its secret files on a fresh machine through enrollment",
     async (name) => {
       const { parsed, text } = examples.find((example) => example.name === name) ?? {};
       if (parsed?.document === undefined) throw new Error(`${name} is valid`);
@@ -87,7 +89,7 @@ describe("docs/examples", () => {
       const secrets = Object.fromEntries(secretFilesOf(document).map((file) => [file.name, `the secret ${file.name}`]));
       const json = { code: fakeCode(api.fake), operatorCA: certificate, document: text, secrets };
       expect((await api.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json })).status).toBe(200);
-      for (const path of filesOf(document)) expect(api.fake.text(path)).toStartWith("the secret ");
+      for (const path of listSecretFiles(document)) expect(api.fake.text(path)).toStartWith("the secret ");
     },
   );
 
@@ -114,7 +116,7 @@ describe("docs/examples", () => {
     if (blocks.length === 0) expect(units.filter((unit) => unit.endsWith(".mount")).length).toBe(mounts.length);
   });
 
-  test.each(names)("%s is unchanged to itself", async (name) => {
+  test.each(names)("%s has no diff against itself", async (name) => {
     const file = join(examplesFolder, name);
     const { status, out } = await run(diffCommand, ["--output", "json", file, file]);
     expect(JSON.parse(out)).toEqual({ result: "unchanged", fields: [], removed: [], restarts: [] });
@@ -125,7 +127,7 @@ describe("docs/examples", () => {
     expect(text.split("\n").filter((line) => Bun.stringWidth(line) > 120 || /\s$|\t/.test(line))).toEqual([]);
   });
 
-  test("the controllers of one cluster say the same of it", () => {
+  test("the controllers of one cluster have the same cluster-wide settings", () => {
     const [first, second] = ["04-first-controller.yaml", "05-joining-controller.yaml"].map(
       (name) => examples.find((example) => example.name === name)?.parsed.document,
     );

@@ -1,4 +1,4 @@
-/** What `corium schema` prints, judged by a validator that is not ours. */
+/** Checks the output of `corium schema` with an independent validator. */
 import { describe, expect, test } from "bun:test";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { parse } from "yaml";
@@ -17,7 +17,7 @@ interface Case {
 }
 const cases = readCases<Case>("config");
 const schema = documentJsonSchema();
-/** Strict: a keyword that JSON Schema does not have, or one that does nothing where it stands, is an error. */
+/** In strict mode, an unknown or ineffective JSON Schema keyword is an error. */
 const ajv = new Ajv2020({ strict: true, allErrors: true, allowUnionTypes: true });
 const validate = ajv.compile(schema);
 const errorsOf = (document: unknown): readonly string[] =>
@@ -32,14 +32,14 @@ interface Node {
   readonly anyOf?: readonly Node[];
 }
 
-/** `wireguard[].peers[].endpoint` → its schema. */
+/** Returns the schema of a field pattern such as `wireguard[].peers[].endpoint`. */
 function nodeAt(pattern: string): Node | undefined {
-  let at: Node | undefined = (schema["$defs"] as { readonly document: Node }).document;
+  let current: Node | undefined = (schema["$defs"] as { readonly document: Node }).document;
   for (const part of pattern.replaceAll("[]", ".[]").split(".")) {
-    const choices: readonly (Node | undefined)[] = [at, ...(at?.anyOf ?? [])];
-    at = choices.map((choice) => (part === "[]" ? choice?.items : choice?.properties?.[part])).find(Boolean);
+    const choices: readonly (Node | undefined)[] = [current, ...(current?.anyOf ?? [])];
+    current = choices.map((choice) => (part === "[]" ? choice?.items : choice?.properties?.[part])).find(Boolean);
   }
-  return at;
+  return current;
 }
 
 describe("the JSON Schema", () => {
@@ -49,7 +49,7 @@ describe("the JSON Schema", () => {
   });
 
   test("describes every field, with examples that it accepts itself, and its default", () => {
-    const wrong = explainAll().flatMap((field) => {
+    const problems = explainAll().flatMap((field) => {
       const node = nodeAt(field.pattern);
       if (node === undefined) return [`${field.pattern}: not there`];
       const accepts = ajv.compile(node);
@@ -64,7 +64,7 @@ describe("the JSON Schema", () => {
         ...(JSON.stringify(node.default) === JSON.stringify(field.default) ? [] : [`${field.pattern}: default`]),
       ];
     });
-    expect(wrong).toEqual([]);
+    expect(problems).toEqual([]);
   });
 
   test.each(readExamples().map(({ name, text }) => [name, text] as const))("accepts docs/examples/%s", (_, text) => {
@@ -72,7 +72,7 @@ describe("the JSON Schema", () => {
   });
 
   test.each([
-    ["a role that there is not", { role: "boss" }],
+    ["an unknown role", { role: "boss" }],
     ["an unknown key", { role: "single", raids: [] }],
     ["an unknown key below corium:", { corium: { role: "single", raids: [] } }],
     [
@@ -84,9 +84,9 @@ describe("the JSON Schema", () => {
     ["text for a number", { role: "single", backup: { enabled: true, keep: "7" } }],
     ["text for a boolean", { role: "single", backup: { enabled: "yes" } }],
     ["a number out of its range", { role: "controller", ha: { virtualRouterID: 256 } }],
-    ["a part of a number", { role: "single", backup: { keep: 1.5 } }],
-    ["a level that there is not", { role: "single", raid: [{ name: "a", level: 4, devices: [] }] }],
-    ["an entry without what it needs", { role: "single", raid: [{ name: "a", level: 1 }] }],
+    ["a fraction for an integer", { role: "single", backup: { keep: 1.5 } }],
+    ["an unknown RAID level", { role: "single", raid: [{ name: "a", level: 4, devices: [] }] }],
+    ["an entry without a required field", { role: "single", raid: [{ name: "a", level: 1 }] }],
     ["a selector of an unknown field", { role: "single", install: { disk: { size: "500GB" } } }],
     ["corium: that is a list", { corium: [] }],
     ["a list", []],
@@ -97,29 +97,29 @@ describe("the JSON Schema", () => {
     ["a name that is too long", { role: "single", node: { name: "a".repeat(64) } }],
     ["a plain http address of a secret", { role: "worker", join: { tokenFrom: { url: "http://a.example" } } }],
     ["an address without its prefix", { role: "controller", ha: { virtualIP: "192.0.2.1" } }],
-    ["a key that is none", { role: "single", wireguard: [{ name: "wg0", address: "10.9.0.1/24", privateKey: "a" }] }],
+    ["an invalid key", { role: "single", wireguard: [{ name: "wg0", address: "10.9.0.1/24", privateKey: "a" }] }],
     [
       "a mount point over the system",
       { role: "single", disks: [{ name: "a", device: "/dev/sda", mountPoint: "/etc" }] },
     ],
     ["a device that is no path", { role: "single", install: { disk: "sda" } }],
     ["a size without its unit", { role: "single", install: { disk: { minSize: "500" } } }],
-    ["half a version", { role: "single", kubernetes: { version: "v1.36.4" } }],
+    ["an incomplete version", { role: "single", kubernetes: { version: "v1.36.4" } }],
     ["a small MTU", { role: "single", wireguard: [{ name: "wg0", address: "10.9.0.1/24", mtu: 100 }] }],
     ["null for what is required", { role: "single", install: { disk: null } }],
     ["null in a list", { role: "single", cluster: { subjectAltNames: [null] } }],
-  ])("refuses %s, which it accepted", (_, document) => expect(errorsOf(document)).not.toEqual([]));
+  ])("refuses %s", (_, document) => expect(errorsOf(document)).not.toEqual([]));
 
-  test("refused null, which means absent", () => {
-    const nothing = Object.fromEntries(Object.keys(documentSchema.shape).map((name) => [name, null]));
-    expect(errorsOf(nothing)).toEqual([]);
+  test("accepts null, which means absent", () => {
+    const allNull = Object.fromEntries(Object.keys(documentSchema.shape).map((name) => [name, null]));
+    expect(errorsOf(allNull)).toEqual([]);
     const labels = { a: null, b: "c" };
     expect(errorsOf({ role: "single", cluster: { name: null }, node: { labels }, storage: { type: null } })).toEqual(
       [],
     );
   });
 
-  test("refuses nothing that is valid: 1,000 documents out of the grammar", () => {
+  test("accepts 1,000 valid documents generated from the grammar", () => {
     let state = testSeed(11);
     const draw = (max: number): number => (state = (state * 48_271) % 2_147_483_647) % (max + 1);
     for (let count = 0; count < 1000; count++) {

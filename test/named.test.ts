@@ -1,4 +1,7 @@
-/** What a message or a page tells people to use is there: commands with their flags, fields, pages, paths of the API. */
+/**
+ * Checks that everything a message or page tells users to use exists: commands and their flags, fields, pages and API
+ * paths.
+ */
 import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -12,42 +15,46 @@ async function filesOf(...patterns: readonly string[]): Promise<readonly (readon
   return Promise.all(names.map(async (name) => [name, await Bun.file(join(root, name)).text()] as const));
 }
 
-const rooms = "{api,apply,boot,cctl,config,disks,iso,k0s,lib,luks,provision,raid,state,supervisor,wireguard}";
-const sources = (await filesOf(`${rooms}/**/*.ts`)).filter(([name]) => !name.endsWith(".test.ts"));
+const directories = "{api,apply,boot,cctl,config,disks,iso,k0s,lib,luks,provision,raid,state,supervisor,wireguard}";
+const sources = (await filesOf(`${directories}/**/*.ts`)).filter(([name]) => !name.endsWith(".test.ts"));
 const pages = await filesOf("README.md", "docs/**/*.md");
 const examples = await filesOf("docs/examples/*.yaml");
 
-const wrong = (text: string): readonly string[] => [...wrongCommands(text), ...wrongFields(text), ...wrongRoutes(text)];
+const findBadReferences = (text: string): readonly string[] => [
+  ...wrongCommands(text),
+  ...wrongFields(text),
+  ...wrongRoutes(text),
+];
 
-describe("a message recommended a command that does not exist", () => {
-  test("what is planted is found", () => {
+describe("commands, fields and routes that users are pointed to exist", () => {
+  test("the checks find deliberate mistakes", () => {
     const code = 'say(`no time; "cctl tiem set" is needed`); // cctl nothing\nconst hint = "cctl pki init makes one";';
-    expect(stringsOf(code).flatMap(wrong)).toEqual(["cctl tiem set: no command"]);
-    expect(wrong("cctl clock set")).toEqual(["cctl clock set: no command"]);
-    expect(wrong("run cctl reset NODE --hard, or cctl -o json status a")).toEqual([
+    expect(stringsOf(code).flatMap(findBadReferences)).toEqual(["cctl tiem set: no command"]);
+    expect(findBadReferences("cctl clock set")).toEqual(["cctl clock set: no command"]);
+    expect(findBadReferences("run cctl reset NODE --hard, or cctl -o json status a")).toEqual([
       "cctl reset NODE --hard: no flag --hard",
     ]);
-    expect(wrong("cluster.endpoint, cluster.adress and raid[data].devices")).toEqual(["cluster.adress"]);
-    expect(wrong("POST /v1/operations/ID/retry, /v1/operation")).toEqual(["/v1/operation"]);
-    expect(codeOf("cctl stops; `cctl stop`\n```sh\ncctl halt a\n```\n").flatMap(wrong)).toHaveLength(2);
+    expect(findBadReferences("cluster.endpoint, cluster.adress and raid[data].devices")).toEqual(["cluster.adress"]);
+    expect(findBadReferences("POST /v1/operations/ID/retry, /v1/operation")).toEqual(["/v1/operation"]);
+    expect(codeOf("cctl stops; `cctl stop`\n```sh\ncctl halt a\n```\n").flatMap(findBadReferences)).toHaveLength(2);
     expect(wrongPrograms("corium explain FIELD\ncorium explode")).toEqual(["corium explode: no command"]);
     expect([sources.length > 400, pages.length > 40]).toEqual([true, true]);
   });
 
-  /** In each file what speaks to people, and of that what is marked as code. */
+  /** Each entry has a file's user-facing text, and the parts of it that are marked as code. */
   test.each([
     ["messages", sources.map(([name, text]) => [name, stringsOf(text), stringsOf(text).flatMap(codeOf)] as const)],
     ["pages", pages.map(([name, text]) => [name, codeOf(text), codeOf(text)] as const)],
     ["examples", examples.map(([name, text]) => [name, [text], codeOf(text)] as const)],
   ])("%s", (_, texts) => {
-    const complaints = texts.flatMap(([name, said, code]) =>
-      [...said.flatMap(wrong), ...code.flatMap(wrongPrograms)].map((each) => `${name}: ${each}`),
+    const problems = texts.flatMap(([name, prose, code]) =>
+      [...prose.flatMap(findBadReferences), ...code.flatMap(wrongPrograms)].map((each) => `${name}: ${each}`),
     );
-    expect(complaints).toEqual([]);
+    expect(problems).toEqual([]);
   });
 });
 
-describe("a page that is named is there", () => {
+describe("referenced pages exist", () => {
   test("in the program and its comments", () => {
     const missing = sources.flatMap(([name, text]) =>
       pagesIn(text)
@@ -57,7 +64,7 @@ describe("a page that is named is there", () => {
     expect(missing).toEqual([]);
   });
 
-  test("and the heading that a link leads to", () => {
+  test("in links between pages, including the heading", () => {
     const texts = new Map(pages);
     const missing = pages.flatMap(([name, text]) =>
       [...text.replace(/^```.*\n[\s\S]*?^```$/gm, "").matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g)].flatMap(
@@ -73,7 +80,7 @@ describe("a page that is named is there", () => {
   });
 });
 
-/** As a forge makes them. */
+/** Returns the heading anchors that a Git forge would generate. */
 const anchorsOf = (page: string): readonly string[] =>
   [...page.matchAll(/^#+ (.+)$/gm)].map(([, title = ""]) =>
     title

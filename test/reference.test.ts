@@ -21,7 +21,7 @@ import { sampleProblems } from "./support/message-samples.ts";
 const root = join(import.meta.dir, "..");
 const fields = schemaFields(documentSchema);
 
-/** Each block with as little as it takes, so that its defaults are filled in. */
+/** A minimal instance of every block, so that the parser fills in its defaults. */
 const EVERY_BLOCK = `
 role: controller
 backup: {enabled: true}
@@ -54,17 +54,19 @@ describe("docs/reference/sources.md", () => {
 
   test("and docs/image.md explain each kernel argument that something reads, and no other", () => {
     const pages = read("reference/sources.md") + read("image.md");
-    const told = new Set([...pages.matchAll(/`(corium\.[a-z0-9.-]+)(?==|`)/g)].map(([, name]) => name ?? ""));
-    expect(KNOWN_ARGUMENTS.filter((name) => !told.has(name))).toEqual([]);
+    const documented = new Set([...pages.matchAll(/`(corium\.[a-z0-9.-]+)(?==|`)/g)].map(([, name]) => name ?? ""));
+    expect(KNOWN_ARGUMENTS.filter((name) => !documented.has(name))).toEqual([]);
     expect(
-      [...told].filter((name) => !KNOWN_ARGUMENTS.includes(name) && !/\.(?:config\.yaml|db|iso|part\.?)$/.test(name)),
+      [...documented].filter(
+        (name) => !KNOWN_ARGUMENTS.includes(name) && !/\.(?:config\.yaml|db|iso|part\.?)$/.test(name),
+      ),
     ).toEqual([]);
   });
 });
 
 describe("every field of the schema", () => {
   test("has a description, and an example that is valid there", () => {
-    const wrong = fields.flatMap(({ pattern, schema }) => {
+    const problems = fields.flatMap(({ pattern, schema }) => {
       const { description = "", examples = [] } = metaOf(schema);
       const refused = examples.filter((example) => !z.safeParse(schema, example).success);
       return [
@@ -73,24 +75,25 @@ describe("every field of the schema", () => {
         ...refused.map((example) => `${pattern}: ${JSON.stringify(example)}`),
       ];
     });
-    expect(wrong).toEqual([]);
+    expect(problems).toEqual([]);
     expect(fields.length).toBeGreaterThan(120);
   });
 
-  test("that has a default says it, and it is what the parser fills in", () => {
+  test("with a default documents the value that the parser fills in", () => {
     const given = parseDocument(EVERY_BLOCK, { nowMs: 0 });
-    const least = parseDocument("role: controller\n", { nowMs: 0 });
-    const wrong = explainAll().flatMap(({ pattern, default: told }) => {
+    const minimal = parseDocument("role: controller\n", { nowMs: 0 });
+    const problems = explainAll().flatMap(({ pattern, default: documentedDefault }) => {
       const isGiven = valueAt(given.raw, pattern) !== undefined;
-      const filled = valueAt(isGiven ? least.document : given.document, pattern);
-      // The role was given; the datastore depends on it. A block of no default is what its fields are.
+      const filled = valueAt(isGiven ? minimal.document : given.document, pattern);
+      // Skip the role, which was given, and the datastore, which depends on it. A block without a default is covered by
+      // its fields.
       if (["role", "storage.type"].includes(pattern) || isBlock(pattern) || (isGiven && filled === undefined))
         return [];
-      return JSON.stringify(filled) === JSON.stringify(told)
+      return JSON.stringify(filled) === JSON.stringify(documentedDefault)
         ? []
-        : [`${pattern}: ${JSON.stringify(told)}, but ${JSON.stringify(filled)}`];
+        : [`${pattern}: ${JSON.stringify(documentedDefault)}, but ${JSON.stringify(filled)}`];
     });
-    expect(wrong).toEqual([]);
+    expect(problems).toEqual([]);
     expect(explainAll().filter((field) => field.default !== undefined).length).toBeGreaterThan(35);
   });
 
@@ -126,39 +129,39 @@ describe("every field of the schema", () => {
 });
 
 describe("the catalogue of messages", () => {
-  test("each code has a message, and each message a cure", () => {
+  test("each code has a message, and each message a hint", () => {
     const given = new Set(sampleProblems.map(({ code }) => code));
     expect(Object.keys(CODES).filter((code) => !given.has(code as Code))).toEqual([]);
     expect(sampleProblems.filter(({ hint }) => hint === undefined).map(({ message }) => message)).toEqual([]);
   });
 
-  test("is written as one: lower case, no full stop, short enough for a line", () => {
-    const wrong = sampleProblems.filter(
+  test("has one style: lower case, no full stop, and short enough for one line", () => {
+    const problems = sampleProblems.filter(
       ({ message, hint = "" }) =>
         /^[A-Z][a-z]/.test(message) || message.endsWith(".") || /[a-z]\.$/.test(hint) || message.length > 110,
     );
-    expect(wrong).toEqual([]);
+    expect(problems).toEqual([]);
   });
 
-  test("is the only place that words them: no rule makes a text of its own", async () => {
-    const made: string[] = [];
+  test("holds all message text, so no rule defines its own", async () => {
+    const literals: string[] = [];
     const rules = readdirSync(join(root, "config/rules")).filter((file) => !file.endsWith(".test.ts"));
     for (const file of [...rules.map((name) => `rules/${name}`), "shape.ts", "yaml.ts", "load.ts", "calendar.ts"]) {
       const tokens = [...jsTokens(await Bun.file(join(root, "config", file)).text())];
       for (const { type, value } of tokens) {
         const isText = type === "StringLiteral" || type === "NoSubstitutionTemplate" || type.startsWith("Template");
-        if (isText && /[a-z]{2} [a-z]{2}/.test(value)) made.push(`${file}: ${value}`);
+        if (isText && /[a-z]{2} [a-z]{2}/.test(value)) literals.push(`${file}: ${value}`);
       }
     }
-    expect(made).toEqual([]);
+    expect(literals).toEqual([]);
   });
 });
 
 const isBlock = (pattern: string): boolean => fields.some((field) => field.pattern.startsWith(`${pattern}.`));
 
-/** `raid[].spares` in a document: of the first entry. */
+/** Returns the value at a pattern such as `raid[].spares`, using the first entry of each list. */
 function valueAt(document: unknown, pattern: string): unknown {
-  let at = document;
-  for (const name of pattern.replaceAll("[]", ".0").split(".")) at = getAt(at, [name]);
-  return at;
+  let current = document;
+  for (const name of pattern.replaceAll("[]", ".0").split(".")) current = getAt(current, [name]);
+  return current;
 }

@@ -1,4 +1,7 @@
-/** `bun test/reference.ts [--check]`: docs/reference from the schema, the catalogue of findings and the table of routes. */
+/**
+ * `bun test/reference.ts [--check]` generates docs/reference from the schema, the catalog of findings and the route
+ * table.
+ */
 import { join } from "node:path";
 import { stringify } from "yaml";
 import { API_PORT } from "../api/wire.ts";
@@ -14,8 +17,8 @@ import { CLASS_MEANING } from "../supervisor/offline/explain-text.ts";
 import { exampleRows } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
-const folder = join(import.meta.dir, "../docs/reference");
-const MADE = "Made by `bun test/reference.ts`; don't edit.";
+const referenceDirectory = join(import.meta.dir, "../docs/reference");
+const GENERATED_NOTICE = "Made by `bun test/reference.ts`; don't edit.";
 
 export function referencePages(): Readonly<Record<string, string>> {
   return {
@@ -35,7 +38,7 @@ function documentPage(): string {
     );
     const parts = [
       `## ${root.pattern}`,
-      about(root),
+      describeField(root),
       exampleOf(root),
       ...(below.length === 0 ? [] : [table(root, below)]),
     ];
@@ -45,19 +48,19 @@ function documentPage(): string {
   return `# The document
 
 Every field, with an example of each block. \`corium explain FIELD\` says the same on a terminal, and \`corium schema\`
-prints it for editors. [Whole documents](../examples/README.md) show how the fields go together. ${MADE}
+prints it for editors. [Whole documents](../examples/README.md) show how the fields go together. ${GENERATED_NOTICE}
 
 Blocks: ${roots.map(({ pattern }) => `[${pattern}](#${pattern.toLowerCase()})`).join(", ")}.
 
 _In service_ is what \`cctl apply\` does with a change on a node that runs:
 
-${markdown(["class", "a change"], classes)}
+${markdownTable(["class", "a change"], classes)}
 
 ${sections.join("\n\n")}
 `;
 }
 
-const about = (field: Explanation): string =>
+const describeField = (field: Explanation): string =>
   [
     `${field.description} _${field.kind}_${field.isRequired ? ", required" : ""}.`,
     ...(field.rule === undefined ? [] : [`Rule: ${field.rule}.`]),
@@ -77,7 +80,7 @@ function table(root: Explanation, rows: readonly Explanation[]): string {
     row.since,
     row.description,
   ]);
-  return markdown(["field", "type", "default", "rule", "in service", "since", "what it is"], cells);
+  return markdownTable(["field", "type", "default", "rule", "in service", "since", "what it is"], cells);
 }
 
 function findingsPage(): string {
@@ -91,11 +94,11 @@ function findingsPage(): string {
       .filter((problem) => problem.code === code)
       .map(({ message, hint }) => [message, hint ?? ""] as const);
     const title = `### ${code}\n\nAs ${severity === "error" ? "an error" : "a warning"}: ${meaning}.`;
-    return `${title}\n\n${markdown(["message", "cure"], messages)}`;
+    return `${title}\n\n${markdownTable(["message", "cure"], messages)}`;
   });
   return `# Findings
 
-What \`corium validate\`, the API and the node say about a document. A code keeps its meaning for ever. ${MADE}
+What \`corium validate\`, the API and the node say about a document. A code keeps its meaning for ever. ${GENERATED_NOTICE}
 
     node.yaml:3:3: error: cluster.nmae: unknown key "nmae"
       hint: did you mean "name"?
@@ -104,7 +107,7 @@ File, line and column (both from 1; columns as editors count them), severity, th
 With \`--output json\` these are \`severity code path line column message hint\`. An error refuses the document as a
 whole; a warning doesn't. Secrets are in none of them.
 
-${markdown(["code", "severity", "meaning"], codes)}
+${markdownTable(["code", "severity", "meaning"], codes)}
 
 ## Messages
 
@@ -116,7 +119,7 @@ ${sections.join("\n\n")}
 
 What a node adds when it plans an installation or its first boot: the document is valid, the machine is the question.
 
-${markdown(
+${markdownTable(
   ["code", "meaning", "cure"],
   Object.entries(PLANNING_CODES).map(([code, { meaning, cure }]) => [`\`${code}\``, meaning, cure]),
 )}
@@ -132,9 +135,9 @@ avoids. Names, addresses, serial numbers, keys and certificates in them are made
     corium validate FILE      whether it is valid, with the line and the cure
     corium render FILE        every file that it makes of a node
 
-Fields one by one: [reference](../reference/document.md). ${MADE}
+Fields one by one: [reference](../reference/document.md). ${GENERATED_NOTICE}
 
-${markdown(["document", "situation", "role", "blocks", "lines"], exampleRows())}
+${markdownTable(["document", "situation", "role", "blocks", "lines"], exampleRows())}
 
 An image refuses what it does not carry out with the code \`not-in-release\` ([findings](../reference/findings.md)), before
 anything is changed. For this release that is: ${NOT_IN_RELEASE.map((kind) => `\`${kind}\``).join(", ")}.
@@ -165,23 +168,23 @@ function apiPage(): string {
 HTTPS with TLS 1.3 on port ${API_PORT}, and the same routes on the root-only socket \`/run/corium/api.sock\`. A role includes
 the ones before it: readonly, operator, admin. A \`sender\` is [another node](../backup.md#another-node), and has its own routes alone.
 \`GET /v1/openapi.json\` says the same for programs, with the types of all answers: [using the API](../api.md).
-${MADE}
+${GENERATED_NOTICE}
 
 An unclaimed node answers \`POST /v1/enroll\` (code, operator CA, perhaps a document) and 409 "claim first" to all else.
 Controllers tell each other of a restore by \`POST /v1/restore/greeting\`, sealed with the key of their cluster's CA instead of a certificate.
 A refusal is \`{error, reason?, problems?, refused?, operation?}\`, with 400 (wrong), 401 (certificate), 403 (role), 404, 405,
 408, 409 (not now, or never on this node), 412 (somebody applied in between), 413, 414, 415, 429, 431 or 503 (state, systemd).
 
-${markdown(["route", "role", "what it does", "query"], rows)}
+${markdownTable(["route", "role", "what it does", "query"], rows)}
 
 ## Bounds
 
-${markdown(["of", "is"], bounds)}
+${markdownTable(["of", "is"], bounds)}
 `;
 }
 
-function markdown(head: readonly string[], given: readonly (readonly string[])[]): string {
-  const rows = given.map((cells) => cells.map((cell) => cell.replaceAll("|", "\\|").replaceAll("<", "&lt;")));
+function markdownTable(head: readonly string[], body: readonly (readonly string[])[]): string {
+  const rows = body.map((cells) => cells.map((cell) => cell.replaceAll("|", "\\|").replaceAll("<", "&lt;")));
   const widths = head.map((_, column) =>
     Math.max(3, ...[head, ...rows].map((row) => Bun.stringWidth(row[column] ?? ""))),
   );
@@ -193,7 +196,7 @@ function markdown(head: readonly string[], given: readonly (readonly string[])[]
 export async function outdatedPages(): Promise<readonly string[]> {
   const outdated: string[] = [];
   for (const [name, text] of Object.entries(referencePages())) {
-    const file = Bun.file(join(folder, name));
+    const file = Bun.file(join(referenceDirectory, name));
     if (!(await file.exists()) || (await file.text()) !== text) outdated.push(name);
   }
   return outdated;
@@ -206,6 +209,6 @@ if (import.meta.main) {
       process.stderr.write(`docs/reference/${name} is out of date: run bun test/reference.ts\n`);
     process.exitCode = outdated.length > 0 ? 1 : 0;
   } else {
-    for (const [name, text] of Object.entries(referencePages())) await Bun.write(join(folder, name), text);
+    for (const [name, text] of Object.entries(referencePages())) await Bun.write(join(referenceDirectory, name), text);
   }
 }

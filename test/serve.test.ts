@@ -1,4 +1,4 @@
-/** `corium serve` as a unit starts it: the compiled binary, its environment, its signals, its exits. */
+/** Tests the compiled `corium serve` as systemd runs it: its environment, signals and exit codes. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { connect as connectTcp } from "node:net";
@@ -10,7 +10,7 @@ import { openState } from "../state/open.ts";
 import { type Daemon, daemonProgram, putInService } from "./support/daemon.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const program = daemonProgram();
@@ -25,14 +25,14 @@ describe("the environment", () => {
     "NODE_EXTRA_CA_CERTS",
     "SSLKEYLOGFILE",
     "BUN_CONFIG_VERBOSE_FETCH",
-  ])("with %s it refuses to start, and makes nothing", async (name) => {
+  ])("with %s it refuses to start and creates nothing", async (name) => {
     const daemon = await start(undefined, { [name]: "" });
     expect(await daemon.child.exited).toBe(1);
     expect(daemon.said()).toContain(name);
     expect(existsSync(daemon.stateDir)).toBe(false);
   });
 
-  test("what lies in its folder is not obeyed", async () => {
+  test("config files in its working directory are ignored", async () => {
     const cwd = join(folder, "planted");
     mkdirSync(cwd);
     writeFileSync(join(cwd, ".env"), "NODE_TLS_REJECT_UNAUTHORIZED=0\n");
@@ -45,8 +45,8 @@ describe("the environment", () => {
   });
 });
 
-describe("its life", () => {
-  test("SIGTERM ends it with 0 at once, with connections open", async () => {
+describe("its lifecycle", () => {
+  test("exits with 0 immediately on SIGTERM, even with open connections", async () => {
     const daemon = await start();
     const idle = connectTcp(daemon.port, "127.0.0.1");
     idle.on("error", () => {});
@@ -56,7 +56,7 @@ describe("its life", () => {
     expect(performance.now() - started).toBeLessThan(3_000);
   });
 
-  test("killed and started again it has the same code and the same fingerprint", async () => {
+  test("keeps its claim code and fingerprint after a kill and restart", async () => {
     const first = await start();
     const { code, fingerprint } = first.enrolment();
     expect(fingerprint).toBe(first.fingerprint);
@@ -67,21 +67,21 @@ describe("its life", () => {
     await stop(second);
   });
 
-  test("killed between writing a document and recording it: the next start shows what is in the file", async () => {
+  test("serves the document from the file after being killed between writing and recording it", async () => {
     const first = await start();
     await stop(first, "SIGKILL");
-    const half = join(first.stateDir, temporaryName("config.yaml", first.child.pid, 1));
-    writeFileSync(half, "role: sin");
+    const partialFile = join(first.stateDir, temporaryName("config.yaml", first.child.pid, 1));
+    writeFileSync(partialFile, "role: sin");
     writeFileSync(join(first.stateDir, "config.yaml"), "role: single\nnode: {name: sent}\n");
     const second = await start(first.stateDir);
-    expect(existsSync(half)).toBe(false);
+    expect(existsSync(partialFile)).toBe(false);
     const { status, body } = await second.get("/v1/config");
     expect(status).toBe(200);
     expect(body["document"]).toBe("role: single\nnode: {name: sent}\n");
     await stop(second);
   });
 
-  test("a second one on the same port says why it can't", async () => {
+  test("a second daemon on the same port reports that the port is in use", async () => {
     const first = await start();
     const child = Bun.spawn(
       [corium, "serve", "--state-dir", newStateDir(), "--address", "127.0.0.1", "--port", String(first.port)],
@@ -97,7 +97,7 @@ describe("its life", () => {
   });
 });
 
-describe("what the document says", () => {
+describe("API settings in the document", () => {
   const withDocument = (text: string): string => {
     const stateDir = newStateDir();
     mkdirSync(stateDir);
@@ -119,7 +119,7 @@ describe("what the document says", () => {
   });
 });
 
-test("in the middle of a reset nobody can claim the node, though nobody owns it", async () => {
+test("a node cannot be claimed during a reset, even though it has no owner", async () => {
   for (const name of ["reset.json", "reset-erasing"]) {
     const stateDir = newStateDir();
     mkdirSync(stateDir);
@@ -132,9 +132,9 @@ test("in the middle of a reset nobody can claim the node, though nobody owns it"
   }
 });
 
-describe("a node in service", () => {
-  /** As its bootstrap left it, with one rendered file. */
-  const inService = (): { readonly stateDir: string; readonly rendered: string } => {
+describe("a bootstrapped node", () => {
+  /** Creates a state directory as bootstrap leaves it, with one rendered file. */
+  const createBootstrappedState = (): { readonly stateDir: string; readonly rendered: string } => {
     const stateDir = newStateDir();
     const rendered = join(stateDir, "etc/k0s.yaml");
     mkdirSync(join(stateDir, "etc"), { recursive: true });
@@ -142,27 +142,27 @@ describe("a node in service", () => {
     putInService(stateDir, "role: single\n", { rendered: { [rendered]: sha256Of("spec: {}\n") } });
     return { stateDir, rendered };
   };
-  /** Until it is told: the look every five minutes, which would find it too, is further away than the test's end. */
-  const event = async (daemon: Daemon, kind: string, path: string): Promise<string> => {
+  /** Waits for an event. The five-minute poll would find the change too, but only after the test has timed out. */
+  const waitForEvent = async (daemon: Daemon, kind: string, path: string): Promise<string> => {
     for (;;) {
-      const answer = await fetch("http://localhost/v1/events", { unix: join(daemon.stateDir, "run/api.sock") });
-      const found = (await answer.text()).split("\n").filter((line) => line.includes(kind) && line.includes(path));
+      const response = await fetch("http://localhost/v1/events", { unix: join(daemon.stateDir, "run/api.sock") });
+      const found = (await response.text()).split("\n").filter((line) => line.includes(kind) && line.includes(path));
       if (found[0] !== undefined) return found[0];
       await Bun.sleep(100);
     }
   };
 
-  test("what is edited by hand is told soon by its watch, and nothing is done about it", async () => {
-    const { stateDir, rendered } = inService();
+  test("reports manual edits promptly and does not revert them", async () => {
+    const { stateDir, rendered } = createBootstrappedState();
     const daemon = await start(stateDir);
     const config = join(stateDir, "config.yaml");
     writeFileSync(config, "role: single\nupgrades: { automatic: download }\n");
-    await event(daemon, "config-pending", config);
+    await waitForEvent(daemon, "config-pending", config);
     writeFileSync(config, "role: single\n");
-    await event(daemon, "config-in-sync", "");
+    await waitForEvent(daemon, "config-in-sync", "");
     writeFileSync(`${rendered}.new`, "spec: { mine: true }\n");
     renameSync(`${rendered}.new`, rendered);
-    await event(daemon, "config-drifted", rendered);
+    await waitForEvent(daemon, "config-drifted", rendered);
     const { body } = await daemon.get("/v1/config/status");
     expect(body).toMatchObject({ state: "drifted", reasons: [{ code: "file-changed", path: rendered }] });
     expect(readFileSync(rendered, "utf8")).toBe("spec: { mine: true }\n");
@@ -171,7 +171,7 @@ describe("a node in service", () => {
 });
 
 describe("a database that can't be used", () => {
-  test("a marker without its database: degraded, nothing is claimed, nothing is made", async () => {
+  test("with a marker but no database, the daemon is degraded, refuses claims and creates no database", async () => {
     const stateDir = newStateDir();
     mkdirSync(stateDir);
     writeFileSync(join(stateDir, "bootstrapped"), "");
@@ -180,16 +180,16 @@ describe("a database that can't be used", () => {
     expect(await daemon.get("/v1/operations")).toMatchObject({ status: 503, body: { reason: "state-lost" } });
     expect(existsSync(join(stateDir, "run/enrolment.json"))).toBe(false);
     expect(existsSync(join(stateDir, "corium.db"))).toBe(false);
-    const answer = await fetch(`https://127.0.0.1:${daemon.port}/v1/enroll`, {
+    const response = await fetch(`https://127.0.0.1:${daemon.port}/v1/enroll`, {
       method: "POST",
       body: "{}",
       tls: { rejectUnauthorized: false },
     });
-    expect(answer.status).toBe(503);
+    expect(response.status).toBe(503);
     expect(await stop(daemon)).toBe(0);
   });
 
-  test("one that does not say what the node runs: its files are compared with the document that is named", async () => {
+  test("without a baseline, the daemon refuses operations and checks a proposed baseline document", async () => {
     const stateDir = newStateDir();
     mkdirSync(stateDir);
     const paths = { ...nodePaths(stateDir), config: join(stateDir, "config.yaml") };
@@ -201,16 +201,16 @@ describe("a database that can't be used", () => {
     expect(await daemon.get("/v1/operations")).toMatchObject({ status: 503, body: { reason: "no-baseline" } });
     expect(existsSync(join(stateDir, "run/enrolment.json"))).toBe(false);
     const adopt = async (document: string): Promise<{ readonly status: number; readonly reason?: unknown }> => {
-      const answer = await fetch("http://localhost/v1/baseline?dryRun=true", {
+      const response = await fetch("http://localhost/v1/baseline?dryRun=true", {
         unix: join(stateDir, "run/api.sock"),
         method: "POST",
         headers: { "content-type": "application/json" },
         body: JSON.stringify({ document }),
       });
-      return { status: answer.status, reason: ((await answer.json()) as Record<string, unknown>)["reason"] };
+      return { status: response.status, reason: ((await response.json()) as Record<string, unknown>)["reason"] };
     };
     expect(await adopt("rolle: single\n")).toEqual({ status: 400, reason: "invalid-document" });
-    // This machine is no node: there is no k0s that could be asked.
+    // This machine is not a node, so there is no k0s to query.
     expect(await adopt("role: single\n")).toMatchObject({ status: 503 });
     expect(await stop(daemon)).toBe(0);
   });

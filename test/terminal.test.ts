@@ -1,4 +1,4 @@
-/** cctl on a real terminal: Tab in the shells that are installed, and Ctrl-C. */
+/** Tests cctl on a real terminal: tab completion in the installed shells, and Ctrl-C. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { testNeeding } from "./runner/needs.ts";
 import { scriptedNode } from "./support/scripted-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const home = mkdtempSync(join(tmpdir(), "corium-terminal-"));
@@ -27,9 +27,9 @@ writeFileSync(
 );
 writeFileSync(join(home, "site.yaml"), "");
 mkdirSync(join(home, "bin"));
-// Completes as the real one, and of any other line only writes down what the shell made of it.
-const standIn = `#!/bin/sh\ncase $1 in __complete | completion) exec ${cctl} "$@" ;; esac\necho "$*" >>typed\necho "took $#"\n`;
-writeFileSync(join(home, "bin/cctl"), standIn, { mode: 0o755 });
+// This wrapper passes completion requests to the real cctl, and only records any other command line.
+const wrapperScript = `#!/bin/sh\ncase $1 in __complete | completion) exec ${cctl} "$@" ;; esac\necho "$*" >>typed\necho "took $#"\n`;
+writeFileSync(join(home, "bin/cctl"), wrapperScript, { mode: 0o755 });
 
 function onTerminal(argv: readonly string[]) {
   let shown = "";
@@ -81,19 +81,19 @@ describe("Ctrl-C", () => {
     ["at a question", "reboot harbour-1", "[y/N] ", "nothing was changed"],
     ["at a hidden question", "luks unlock harbour-1 data", "of volume data: ", "interrupted"],
     ["while an operation is followed", "operations harbour-1 op1 -f", "evicting", "operation op1 goes on"],
-  ])("%s ends with 130, and the terminal is as it was", async (_when, line, waiting, said) => {
+  ])("%s exits with 130 and restores the terminal", async (_when, line, prompt, message) => {
     const script = `trap : INT; was=$(stty -g); ${cctl} ${line}; status=$?; [ "$was" = "$(stty -g)" ] && echo "sane $status"; read`;
     await using terminal = onTerminal(["bash", "-c", script]);
-    await terminal.shows(waiting);
+    await terminal.shows(prompt);
     terminal.type("\u0003");
-    await terminal.shows(said);
+    await terminal.shows(message);
     await terminal.shows("sane 130");
     expect(node.requests.filter(({ method }) => method !== "GET")).toEqual([]);
   });
 
-  test("was swallowed while a document was read from standard input", async () => {
+  test("interrupts reading a document from standard input", async () => {
     const child = Bun.spawn(["sh", "-c", `exec ${cctl} validate -`], { env, stdin: "pipe" });
-    // More than a pipe holds: when it is written, cctl is reading.
+    // Write more than a pipe holds, so that cctl must be reading once the write completes.
     await child.stdin.write("#".repeat(1024 * 1024));
     await child.stdin.flush();
     child.kill("SIGINT");

@@ -1,6 +1,7 @@
 /**
- * The compiled daemon of a node whose document turns the API off, in the boot after a failed trial, with a data disk that is late.
- * It runs in a mount namespace with folders of the test at /run and /var/lib, where systemctl and mount are scripts.
+ * Tests the compiled daemon in the boot after a failed trial, on a node whose document disables the API and whose data
+ * disk is late. It runs in a mount namespace with test directories at /run and /var/lib, and with scripts in place of
+ * systemctl and mount.
  */
 import { afterAll, beforeAll, expect } from "bun:test";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -27,9 +28,12 @@ api: {enabled: false}
 disks: [{name: data, device: {serial: A1}, mountPoint: /var/lib/k0s}]
 `;
 const MANIFEST = "/var/lib/k0s/manifests/site/a.yaml";
-const OWN_FOLDERS = "/run /var/lib /usr/local/sbin";
+const PRIVATE_DIRECTORIES = "/run /var/lib /usr/local/sbin";
 
-/** The disk is there once /run/disk is. A start of k0s notes what it would read, unless it is held. */
+/**
+ * A fake systemctl. The disk counts as mounted once /run/disk exists. Starting k0s records the manifest it would read,
+ * unless k0s is held.
+ */
 const SYSTEMCTL = `#!/bin/sh
 case "$*" in
   *show*var-lib-k0s.mount) echo look >>/run/looks; [ -e /run/disk ] && echo ActiveState=active || echo ActiveState=inactive ;;
@@ -75,8 +79,8 @@ function afterFailedTrial() {
   });
   const read = (path: string): string | undefined =>
     existsSync(at(path)) ? readFileSync(at(path), "utf8") : undefined;
-  // In a namespace of processes of its own, the owner of the operation is gone as after a restart.
-  const script = `for each in ${OWN_FOLDERS}; do /bin/mount --bind "$0$each" $each; done; exec "$@"`;
+  // In a separate PID namespace, the operation's owner appears dead, as it would after a reboot.
+  const script = `for each in ${PRIVATE_DIRECTORIES}; do /bin/mount --bind "$0$each" $each; done; exec "$@"`;
   const serve = [program.corium, "serve", "--state-dir", "/var/lib/corium", "--address", "127.0.0.1", "--port", "0"];
   const start = () =>
     Bun.spawn(["unshare", "--mount", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", script, root, ...serve], {
@@ -88,14 +92,14 @@ function afterFailedTrial() {
 
 testNeeding(
   ["root", "unshare"],
-  "with the API off the daemon stays until a late data disk has its files back, and starts k0s",
+  "with the API off, the daemon keeps running until it has rolled back the files on a late data disk, and then starts k0s",
   async () => {
     const { at, put, read, start } = afterFailedTrial();
     const daemon = start();
     // unshare ignores SIGTERM, so a failed assertion would otherwise leave the daemon running.
     using _ = { [Symbol.dispose]: () => daemon.kill("SIGKILL") };
-    const looks = (): number => read("/run/looks")?.split("\n").length ?? 0;
-    await until("three looks for the disk", async () => looks() > 3 || daemon.exitCode !== null);
+    const countPolls = (): number => read("/run/looks")?.split("\n").length ?? 0;
+    await until("three looks for the disk", async () => countPolls() > 3 || daemon.exitCode !== null);
     expect([daemon.exitCode, read(holdPath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
       null,
       "/var/lib/k0s is not mounted, and holds what a trial may change\n",

@@ -1,8 +1,10 @@
-/** The samples are made up, in the shape of smartctl 7. The real program runs in test/qemu/disk-care.vm.test.ts. */
+/**
+ * These samples are handwritten in the format of smartctl 7. The real program runs in test/qemu/disk-care.vm.test.ts.
+ */
 import { expect, test } from "bun:test";
 import { parseSmart } from "./parse.ts";
 
-const parsed = (said: object, exitCode = 0) => parseSmart({ exitCode, stdout: JSON.stringify(said) });
+const parsed = (output: object, exitCode = 0) => parseSmart({ exitCode, stdout: JSON.stringify(output) });
 const ata = (passed: boolean, id: number, name: string, raw: string, when = "") => ({
   smart_status: { passed },
   ata_smart_attributes: { table: [{ id, name, when_failed: when, raw: { string: raw } }] },
@@ -24,24 +26,24 @@ test("ATA: the attribute that failed is named, and pending sectors are a warning
   });
 });
 
-test("ATA: what failed in the past, and an id that a maker uses otherwise, are no warning", () => {
+test("ATA: past failures and vendor-specific uses of an attribute ID are not warnings", () => {
   expect(parsed(ata(true, 197, "Not_In_Use", "8", "past"), 96)).toEqual({ health: "passed", reasons: [] });
 });
 
-test("NVMe: heat alone is not the end of a disk", () => {
+test("NVMe: high temperature alone is a warning, not a failure", () => {
   expect([0, 2, 3, 4, 128].map((bits) => parsed(nvme(bits)))).toMatchObject(
     ["passed", "warning", "failing", "failing", "failing"].map((health) => ({ health })),
   );
 });
 
-test("SCSI: its own words, grown defects and uncorrected errors", () => {
-  const said = {
+test("SCSI: reports the disk's own message, grown defects and uncorrected errors", () => {
+  const output = {
     smart_status: { passed: false, scsi: { ie_string: "IMPENDING FAILURE" } },
     temperature: { current: 0 },
     scsi_grown_defect_list: 56,
     scsi_error_counter_log: { read: { total_uncorrected_errors: 2 }, write: { total_uncorrected_errors: 1 } },
   };
-  expect(parsed(said, 8)).toEqual({
+  expect(parsed(output, 8)).toEqual({
     health: "failing",
     reasons: ["IMPENDING FAILURE", "it has had errors that it could not correct"],
     reallocatedSectors: 56,
@@ -49,7 +51,7 @@ test("SCSI: its own words, grown defects and uncorrected errors", () => {
   });
 });
 
-test("a disk without a verdict has not passed", () => {
+test("never reports a disk without a SMART verdict as passed", () => {
   expect(parsed({}, 3)).toBe("asleep");
   expect(parsed({ smart_support: { available: false } }, 4)).toBe("unsupported");
   expect(parsed({ smartctl: { messages: [{ string: "/dev/sdb: Unknown USB bridge" }] } }, 1)).toBe("unsupported");

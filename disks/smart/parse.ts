@@ -1,4 +1,4 @@
-/** A disk's own account of its health, from `smartctl --json` for ATA, NVMe and SCSI. Pure. */
+/** Parses a disk's SMART health from `smartctl --json` for ATA, NVMe and SCSI. The code is pure. */
 import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
@@ -21,7 +21,10 @@ export interface SmartReading {
 /** Why there is no reading. */
 export type SmartSilence = "unsupported" | "asleep" | "no-answer";
 
-/** Asked for with `--nocheck`. No failure ends with it: bit 0 is a bad command line, and comes alone. */
+/**
+ * The exit code that `--nocheck` tells smartctl to use for a sleeping disk. No real failure produces it, because bit 0
+ * means a bad command line and never appears with other bits.
+ */
 export const EXIT_ASLEEP = 3;
 
 const count = z.number().optional().catch(undefined);
@@ -32,7 +35,7 @@ const attribute = z.object({
   when_failed: z.string().optional(),
   raw: z.object({ string: z.string() }),
 });
-const output = z.object({
+const outputSchema = z.object({
   smartctl: z.object({ messages: z.array(z.object({ string: z.string() })).optional() }).optional(),
   smart_support: z.object({ available: z.boolean(), enabled: z.boolean().optional() }).optional(),
   smart_status: z
@@ -50,9 +53,9 @@ const output = z.object({
   scsi_percentage_used_endurance_indicator: count,
   scsi_error_counter_log: z.object({ read: errors, write: errors, verify: errors }).optional(),
 });
-type Output = z.infer<typeof output>;
+type SmartctlOutput = z.infer<typeof outputSchema>;
 
-/** By bit of NVMe's critical warning. */
+/** The meaning of each bit in the NVMe critical warning field, starting at bit 0. */
 const NVME_WARNINGS = [
   "its spare blocks are running out",
   "its temperature is out of range",
@@ -63,56 +66,60 @@ const NVME_WARNINGS = [
 ];
 const NVME_TEMPERATURE = 0b10;
 
-/** The exit status is a mask that old log entries set too: the verdict is taken from the output. */
-export function parseSmart(ran: Pick<ExecResult, "exitCode" | "stdout">): SmartReading | SmartSilence {
-  if (ran.exitCode === EXIT_ASLEEP) return "asleep";
-  const said = output.safeParse(parseJson(ran.stdout)).data;
-  if (said === undefined) return "no-answer";
-  if (said.smart_status === undefined) return isUnsupported(said) ? "unsupported" : "no-answer";
-  const { passed, scsi } = said.smart_status;
-  const bits = said.nvme_smart_health_information_log?.critical_warning ?? 0;
-  const counters = countersOf(said);
-  const announced = [
+/**
+ * Parses the result of smartctl. The verdict comes from the output, because the exit status is a bit mask that old log
+ * entries also set.
+ */
+export function parseSmart(result: Pick<ExecResult, "exitCode" | "stdout">): SmartReading | SmartSilence {
+  if (result.exitCode === EXIT_ASLEEP) return "asleep";
+  const report = outputSchema.safeParse(parseJson(result.stdout)).data;
+  if (report === undefined) return "no-answer";
+  if (report.smart_status === undefined) return isUnsupported(report) ? "unsupported" : "no-answer";
+  const { passed, scsi } = report.smart_status;
+  const bits = report.nvme_smart_health_information_log?.critical_warning ?? 0;
+  const counters = parseCounters(report);
+  const reportedProblems = [
     ...NVME_WARNINGS.filter((_, bit) => (bits & (1 << bit)) !== 0),
-    ...(said.ata_smart_attributes?.table ?? [])
+    ...(report.ata_smart_attributes?.table ?? [])
       .filter((each) => each.when_failed === "now")
       .map(({ name }) => `${name} has reached its threshold`),
     ...(passed || scsi?.ie_string === undefined ? [] : [scsi.ie_string]),
   ];
   const reasons = [
-    ...(passed || announced.length > 0 ? announced : ["its self-assessment has failed"]),
+    ...(passed || reportedProblems.length > 0 ? reportedProblems : ["its self-assessment has failed"]),
     ...((counters.unreadableSectors ?? 0) > 0 ? ["it has unreadable sectors"] : []),
     ...((counters.mediaErrors ?? 0) > 0 ? ["it has had errors that it could not correct"] : []),
     ...((counters.wearPercent ?? 0) >= 100 ? ["its rated endurance is used up"] : []),
   ];
-  // smartctl fails an NVMe disk for heat alone, which passes.
+  // smartctl marks an NVMe disk as failed for temperature alone, but overheating is temporary.
   const isFailing = !passed && bits !== NVME_TEMPERATURE;
   return { health: isFailing ? "failing" : reasons.length > 0 ? "warning" : "passed", reasons, ...counters };
 }
 
-const isUnsupported = ({ smart_support: support, smartctl }: Output): boolean =>
+const isUnsupported = ({ smart_support: support, smartctl }: SmartctlOutput): boolean =>
   support?.available === false ||
   support?.enabled === false ||
   (smartctl?.messages ?? []).some(({ string }) =>
     /Unable to detect device type|USB bridge|please try adding/i.test(string),
   );
 
-function countersOf(said: Output): Omit<SmartReading, "health" | "reasons"> {
-  // Makers use one id for different things, and pack several numbers into a raw value: its text begins with the count.
+function parseCounters(report: SmartctlOutput): Omit<SmartReading, "health" | "reasons"> {
+  // Vendors reuse attribute IDs for different things, so the name must match too. They also pack several numbers into
+  // the raw value, whose text starts with the count.
   const ata = (id: number, name: RegExp): number | undefined => {
-    const found = said.ata_smart_attributes?.table.find((each) => each.id === id && name.test(each.name));
+    const found = report.ata_smart_attributes?.table.find((each) => each.id === id && name.test(each.name));
     const digits = /^\d+\b/.exec(found?.raw.string ?? "")?.[0];
     return digits === undefined ? undefined : Number(digits);
   };
-  const { nvme_smart_health_information_log: nvme, scsi_error_counter_log: log } = said;
+  const { nvme_smart_health_information_log: nvme, scsi_error_counter_log: log } = report;
   const scsiErrors = log && Object.values(log).reduce((sum, each) => sum + (each?.total_uncorrected_errors ?? 0), 0);
   const all = {
-    // SCSI disks without a sensor say 0.
-    temperatureCelsius: said.temperature?.current || undefined,
-    reallocatedSectors: ata(5, /Realloc|Retired/) ?? said.scsi_grown_defect_list,
+    // SCSI disks without a temperature sensor report 0.
+    temperatureCelsius: report.temperature?.current || undefined,
+    reallocatedSectors: ata(5, /Realloc|Retired/) ?? report.scsi_grown_defect_list,
     unreadableSectors: ata(197, /Pending_Sector/),
     mediaErrors: nvme?.media_errors ?? ata(187, /Uncorr/) ?? scsiErrors,
-    wearPercent: nvme?.percentage_used ?? said.scsi_percentage_used_endurance_indicator,
+    wearPercent: nvme?.percentage_used ?? report.scsi_percentage_used_endurance_indicator,
   };
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }

@@ -1,15 +1,15 @@
-/** The Debian packages, once: everything after works on copies of this tree. */
+/** Installs the Debian packages once. All later stages work on copies of the resulting tree. */
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
 import { BUILD_PACKAGES, COMPONENTS, EXCLUDED_PATHS, IMAGE_PACKAGES, STAND_IN_PACKAGES, SUITE } from "../packages.ts";
 import { cached, keyOf, run } from "./run.ts";
 
-const LISTING = "/usr/share/corium-packages";
+const PACKAGE_LIST_PATH = "/usr/share/corium-packages";
 
 export interface Base {
   readonly key: string;
-  /** tar.zst of the installed system. */
+  /** The path of the tar.zst archive of the installed system. */
   readonly archive: string;
 }
 
@@ -17,7 +17,8 @@ export function makeBase(cache: string, options: { readonly hasStandIn: boolean;
   const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasStandIn ? STAND_IN_PACKAGES : [])];
   const key = keyOf({ SUITE, COMPONENTS, packages, EXCLUDED_PATHS, format: 3 });
   const archive = cached(cache, "base", key, (path) => {
-    // No mirror named: mmdebstrap takes the suite's own, updates and security included, or APT's proxy settings.
+    // With no mirror given, mmdebstrap uses the suite's default mirrors, including updates and security, or APT's proxy
+    // settings.
     run(
       [
         "mmdebstrap",
@@ -26,10 +27,10 @@ export function makeBase(cache: string, options: { readonly hasStandIn: boolean;
         `--components=${COMPONENTS.join(",")}`,
         ...EXCLUDED_PATHS.map((pattern) => `--dpkgopt=path-exclude=${pattern}`),
         "--dpkgopt=path-include=/usr/share/doc/*/copyright",
-        // A build that dies is made anew; waiting for the disk after each file is most of the time it takes.
+        // Syncing after each file takes most of the build time, and a crashed build starts over anyway.
         "--dpkgopt=force-unsafe-io",
-        // Name, version and hash of each package as the signed archive lists them: for the lock.
-        `--customize-hook=chroot "$1" sh -c 'dpkg-query -W -f "\\\${Package}=\\\${Version}\\n" | xargs apt-cache show --no-all-versions' > "$1${LISTING}"`,
+        // Record each package's name, version and hash from the signed archive, for the lock file.
+        `--customize-hook=chroot "$1" sh -c 'dpkg-query -W -f "\\\${Package}=\\\${Version}\\n" | xargs apt-cache show --no-all-versions' > "$1${PACKAGE_LIST_PATH}"`,
         `--include=${packages.join(",")}`,
         SUITE,
         `${path}.tar.zst`,
@@ -42,9 +43,9 @@ export function makeBase(cache: string, options: { readonly hasStandIn: boolean;
   return { key, archive };
 }
 
-export function unpackBase(base: Base, folder: string): void {
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
+export function unpackBase(base: Base, directory: string): void {
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
   run([
     "tar",
     "--extract",
@@ -52,17 +53,17 @@ export function unpackBase(base: Base, folder: string): void {
     "--file",
     base.archive,
     "--directory",
-    folder,
+    directory,
     "--numeric-owner",
     "--exclude=./dev/*",
   ]);
 }
 
-/** `name version sha256` of every package, sorted; what the lock is compared with. */
+/** Returns a sorted `name version sha256` line for every installed package, for comparison with the lock file. */
 export function packageList(root: string): string[] {
   const field = (block: string, name: string): string | undefined =>
     new RegExp(`^${name}: (.+)$`, "m").exec(block)?.[1];
-  const lines = readFileSync(join(root, LISTING), "utf8")
+  const lines = readFileSync(join(root, PACKAGE_LIST_PATH), "utf8")
     .split("\n\n")
     .map((block) => [field(block, "Package"), field(block, "Version"), field(block, "SHA256")])
     .filter((fields) => fields.every((value) => value !== undefined))
@@ -70,10 +71,10 @@ export function packageList(root: string): string[] {
   return [...new Set(lines)].toSorted();
 }
 
-/** In /usr/share/corium/boot of the image. */
+/** The bootloader files that the image ships in /usr/share/corium/boot. */
 export const INSTALLED_FILES = ["boot.img", "core.img", "shimx64.efi", "grubx64.efi", "mmx64.efi"] as const;
 
-/** What the installer writes to disks, and what boots the medium: Debian's, as signed. */
+/** Copies Debian's signed bootloader files unchanged. They boot the media, and the installer writes them to disks. */
 export function takeBootFiles(root: string, target: string): void {
   mkdirSync(target, { recursive: true });
   const files = {
@@ -93,7 +94,10 @@ export function kernelOf(root: string): { readonly release: string; readonly fil
   return { release, file: join(root, `boot/vmlinuz-${release}`) };
 }
 
-/** `cp -a` would bring the builder's owner and umask along: folders are 755, files 755 or 644 by their x bit. */
+/**
+ * Copies a tree into the root and normalizes its permissions, because `cp -a` would keep the builder's owner and umask.
+ * Directories become 755, and files 755 or 644 depending on their x bit.
+ */
 export function addTree(root: string, tree: string): void {
   if (!existsSync(tree)) return;
   run(["cp", "-a", "--no-preserve=ownership", `${tree}/.`, root]);
@@ -104,9 +108,9 @@ export function addTree(root: string, tree: string): void {
 
 const isLink = (path: string): boolean => lstatSync(path).isSymbolicLink();
 
-/** Programs inside the tree. Needs root; no mounts, so it works where mounting is forbidden. */
+/** Runs a program in a chroot. It needs root but mounts nothing, so it works where mounting is forbidden. */
 export function inRoot(root: string, argv: readonly string[], env: Readonly<Record<string, string>> = {}): string {
-  // Maintainer tools insist on /dev/null, and a plain file will do where devices can't be made.
+  // Maintainer tools require /dev/null. A plain file is enough where device nodes cannot be created.
   mkdirSync(join(root, "dev"), { recursive: true });
   if (!existsSync(join(root, "dev/null"))) writeFileSync(join(root, "dev/null"), "");
   return run(["chroot", root, ...argv], { env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", ...env } });

@@ -1,4 +1,4 @@
-/** The upgrade bundle, and what an image needs in order to take one. */
+/** Builds the upgrade bundle, and the files that an image needs to install one. */
 import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { slotLink } from "../../boot/slot-links.ts";
@@ -26,7 +26,10 @@ type=raw
 parent=rootfs.${number}
 `;
 
-/** RAUC arms nothing: a slot has no kernel arguments until Corium wrote them, and starting it is a request of its own. */
+/**
+ * RAUC must not activate the slot it installs. A slot has no kernel arguments until Corium writes them, and booting it
+ * is a separate request.
+ */
 const systemConf = ({ compatible }: OwnRelease): string => `[system]
 compatible=${compatible}
 bootloader=custom
@@ -45,7 +48,7 @@ bootloader-custom-backend=/usr/lib/corium/bootstate
 ${slotSections("A", 0)}
 ${slotSections("B", 1)}`;
 
-/** By their path in the image. */
+/** Returns the release manifest, the keyring and the RAUC configuration, keyed by their path in the image. */
 export const releaseFiles = (release: OwnRelease, keyring: string): Readonly<Record<string, string>> => ({
   [RELEASE_FILE]: `${JSON.stringify(release, null, 2)}\n`,
   [KEYRING_FILE]: keyring,
@@ -60,8 +63,8 @@ interface BundleOptions {
   readonly signer: Signer;
 }
 
-/** Kernel and initramfs in a filesystem just large enough for them and `slot.env`. */
-function makeBootImage(boot: BootFiles, path: string, { work, epoch }: BundleOptions): void {
+/** Builds a filesystem image just large enough for the kernel, the initramfs and `slot.env`. */
+function buildBootImage(boot: BootFiles, path: string, { work, epoch }: BundleOptions): void {
   const tree = join(work, "boot-tree");
   mkdirSync(tree);
   const names = ["vmlinuz", "initrd"];
@@ -90,7 +93,10 @@ filename=root.img
 filename=boot.img
 `;
 
-/** `path`, and beside it `path.pieces` for nodes that download only what they lack, and `path.json` for an index of releases. */
+/**
+ * Writes the bundle to `path`, plus two files beside it: `path.pieces` lets nodes download only the chunks they are
+ * missing, and `path.json` is used for a release index.
+ */
 export function makeBundle(boot: BootFiles, image: RootImage, path: string, options: BundleOptions): void {
   const { signer } = options;
   const key = keyOf({
@@ -99,12 +105,12 @@ export function makeBundle(boot: BootFiles, image: RootImage, path: string, opti
     schema: bareDocumentSchema(),
     recipe: hashTrees([signer.certificate, import.meta.path, join(import.meta.dir, "../../lib/bundle")]),
   });
-  const folder = cached(options.cache, "bundle", key, (target) => {
+  const directory = cached(options.cache, "bundle", key, (target) => {
     mkdirSync(target);
     const content = join(options.work, "bundle");
     mkdirSync(content);
     link(image.file, join(content, "root.img"));
-    makeBootImage(boot, join(content, "boot.img"), options);
+    buildBootImage(boot, join(content, "boot.img"), options);
     const release: Release = {
       ...options.release,
       digest: image.rootHash,
@@ -114,12 +120,12 @@ export function makeBundle(boot: BootFiles, image: RootImage, path: string, opti
     };
     writeFileSync(join(content, "manifest.raucm"), raucManifest(release));
     const file = join(target, "bundle");
-    // Both images are compressed already. Stored as they are, a node finds their pieces in its own slot.
-    const asItIs = "--mksquashfs-args=-noD -no-fragments -no-sparse";
-    run(["rauc", "bundle", `--cert=${signer.certificate}`, `--key=${signer.key}`, asItIs, content, file]);
+    // Both images are already compressed. Storing them unchanged lets a node find matching chunks in its own slot.
+    const storeUncompressed = "--mksquashfs-args=-noD -no-fragments -no-sparse";
+    run(["rauc", "bundle", `--cert=${signer.certificate}`, `--key=${signer.key}`, storeUncompressed, content, file]);
     rmSync(content, { recursive: true });
     writeFileSync(`${file}.pieces`, JSON.stringify(cutPieces(readFileSync(file), true)));
     writeFileSync(`${file}.json`, `${JSON.stringify(release, null, 2)}\n`);
   });
-  for (const suffix of ["", ".pieces", ".json"]) link(join(folder, `bundle${suffix}`), `${path}${suffix}`);
+  for (const suffix of ["", ".pieces", ".json"]) link(join(directory, `bundle${suffix}`), `${path}${suffix}`);
 }

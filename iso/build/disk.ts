@@ -1,6 +1,6 @@
 /**
- * An installed disk made offline, without mounts and without root's devices: what the installer does in the live
- * system, from the same layout, boot environment and boot sectors.
+ * Builds the image of an installed disk offline, without mounts or block devices. It uses the same layout, boot
+ * environment and boot sectors as the installer in the live system.
  */
 import {
   closeSync,
@@ -24,7 +24,7 @@ import { bootSectors } from "../../boot/loader.ts";
 import { BuildError, run } from "./run.ts";
 
 export interface DiskOptions {
-  /** vmlinuz, initrd, root.img; boot.img, core.img and the EFI programs. */
+  /** The paths of the kernel, initramfs, root image, GRUB BIOS images and EFI programs. */
   readonly files: Readonly<
     Record<
       "vmlinuz" | "initrd" | "root" | "boot.img" | "core.img" | "shimx64.efi" | "grubx64.efi" | "mmx64.efi",
@@ -38,24 +38,27 @@ export interface DiskOptions {
   readonly sizeBytes: number;
   readonly installation: string;
   readonly work: string;
-  /** Also fill slot B, for tests of trial and fallback; its root hash may be a wrong one. */
+  /** Also fills slot B, for tests of trial boot and fallback. Its root hash may be deliberately wrong. */
   readonly slotB?: { readonly rootHash: string };
   readonly environment?: (fresh: BootEnv) => BootEnv;
 }
 
-/** `0000…-N`: fixed, so that two builds are the same; an installation on a machine chooses its own. */
-const uuidOf = (installation: string, number: number): string => {
+/**
+ * Derives a UUID from the installation ID and a number, so that two builds are identical. A real installation generates
+ * its own UUIDs.
+ */
+const deriveUuid = (installation: string, number: number): string => {
   const hex = installation.slice(0, 31) + String(number);
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20, 32)}`;
 };
 
-function putAt(disk: string, bytes: Uint8Array, at: number): void {
+function writeBytesAt(disk: string, bytes: Uint8Array, offset: number): void {
   const handle = openSync(disk, "r+");
-  writeSync(handle, bytes, 0, bytes.length, at);
+  writeSync(handle, bytes, 0, bytes.length, offset);
   closeSync(handle);
 }
 
-function putFile(disk: string, file: string, atBytes: number): void {
+function writeFileAt(disk: string, file: string, atBytes: number): void {
   run([
     "dd",
     `if=${file}`,
@@ -67,18 +70,18 @@ function putFile(disk: string, file: string, atBytes: number): void {
   ]);
 }
 
-function makeExt4(path: string, sizeBytes: number, label: string, uuid: string, folder?: string): void {
+function makeExt4(path: string, sizeBytes: number, label: string, uuid: string, directory?: string): void {
   rmSync(path, { force: true });
   writeFileSync(path, "");
   truncateSync(path, sizeBytes);
-  const content = folder === undefined ? [] : ["-d", folder];
+  const content = directory === undefined ? [] : ["-d", directory];
   run(["mkfs.ext4", "-q", "-F", "-b", "4096", "-L", label, "-U", uuid, "-E", "root_owner=0:0", ...content, path]);
 }
 
 export function makeDisk(disk: string, options: DiskOptions): void {
   const { work, installation, files } = options;
   mkdirSync(work, { recursive: true });
-  const uuid = (number: number): string => uuidOf(installation, number);
+  const uuid = (number: number): string => deriveUuid(installation, number);
   const planned = planLayout({
     diskSizeBytes: options.sizeBytes,
     sectorBytes: 512,
@@ -91,7 +94,7 @@ export function makeDisk(disk: string, options: DiskOptions): void {
   });
   if (!planned.ok) throw new BuildError(planned.error.message);
   const layout = planned.value;
-  const at = (role: PartitionRole): number => partitionOf(layout, role).startBytes;
+  const startOf = (role: PartitionRole): number => partitionOf(layout, role).startBytes;
   const size = (role: PartitionRole): number => partitionOf(layout, role).sizeBytes;
 
   rmSync(disk, { force: true });
@@ -102,49 +105,55 @@ export function makeDisk(disk: string, options: DiskOptions): void {
   const sectors = bootSectors(
     readFileSync(files["boot.img"]),
     readFileSync(files["core.img"]),
-    at("bios"),
+    startOf("bios"),
     size("bios"),
   );
   if (!sectors.ok) throw new BuildError(sectors.error.message);
-  putAt(disk, sectors.value.bootCode, 0);
-  putAt(disk, sectors.value.core, at("bios"));
+  writeBytesAt(disk, sectors.value.bootCode, 0);
+  writeBytesAt(disk, sectors.value.core, startOf("bios"));
 
   const esp = join(work, "esp");
   rmSync(esp, { force: true });
   writeFileSync(esp, "");
   truncateSync(esp, size("esp"));
   run(["mkfs.vfat", "-F", "32", "-n", "CORIUM-ESP", esp]);
-  const toEsp = (content: Uint8Array | string, name: string): void => {
+  const writeToEsp = (content: Uint8Array | string, name: string): void => {
     writeFileSync(join(work, "content"), content);
     run(["mcopy", "-i", esp, join(work, "content"), `::${name}`]);
   };
-  for (const folder of ["EFI", "EFI/BOOT", "EFI/debian", "corium"]) run(["mmd", "-i", esp, `::${folder}`]);
-  toEsp(readFileSync(files["shimx64.efi"]), "EFI/BOOT/BOOTX64.EFI");
-  toEsp(readFileSync(files["grubx64.efi"]), "EFI/BOOT/grubx64.efi");
-  toEsp(readFileSync(files["mmx64.efi"]), "EFI/BOOT/mmx64.efi");
-  toEsp(installedGrubConfig(), "EFI/debian/grub.cfg");
-  toEsp(`set installation=${installation}\n`, "corium/id.cfg");
+  for (const directory of ["EFI", "EFI/BOOT", "EFI/debian", "corium"]) run(["mmd", "-i", esp, `::${directory}`]);
+  writeToEsp(readFileSync(files["shimx64.efi"]), "EFI/BOOT/BOOTX64.EFI");
+  writeToEsp(readFileSync(files["grubx64.efi"]), "EFI/BOOT/grubx64.efi");
+  writeToEsp(readFileSync(files["mmx64.efi"]), "EFI/BOOT/mmx64.efi");
+  writeToEsp(installedGrubConfig(), "EFI/debian/grub.cfg");
+  writeToEsp(`set installation=${installation}\n`, "corium/id.cfg");
   const fresh = newBootEnv(installation);
-  toEsp(encodeBootEnv(options.environment?.(fresh) ?? fresh), "corium/env");
-  putFile(disk, esp, at("esp"));
+  writeToEsp(encodeBootEnv(options.environment?.(fresh) ?? fresh), "corium/env");
+  writeFileAt(disk, esp, startOf("esp"));
 
-  const slot = (rootHash: string, boot: PartitionRole, root: PartitionRole, label: string, number: number): void => {
-    const folder = join(work, "slot");
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder);
-    copyFileSync(files.vmlinuz, join(folder, "vmlinuz"));
-    copyFileSync(files.initrd, join(folder, "initrd"));
+  const writeSlot = (
+    rootHash: string,
+    boot: PartitionRole,
+    root: PartitionRole,
+    label: string,
+    number: number,
+  ): void => {
+    const directory = join(work, "slot");
+    rmSync(directory, { recursive: true, force: true });
+    mkdirSync(directory);
+    copyFileSync(files.vmlinuz, join(directory, "vmlinuz"));
+    copyFileSync(files.initrd, join(directory, "initrd"));
     const { version, hashOffsetBytes, args } = options;
-    writeFileSync(join(folder, "slot.env"), encodeSlotEnv({ version, rootHash, hashOffsetBytes, args }));
-    makeExt4(join(work, "ext4"), size(boot), label, uuid(number), folder);
-    putFile(disk, join(work, "ext4"), at(boot));
-    putFile(disk, files.root, at(root));
+    writeFileSync(join(directory, "slot.env"), encodeSlotEnv({ version, rootHash, hashOffsetBytes, args }));
+    makeExt4(join(work, "ext4"), size(boot), label, uuid(number), directory);
+    writeFileAt(disk, join(work, "ext4"), startOf(boot));
+    writeFileAt(disk, files.root, startOf(root));
   };
-  slot(options.rootHash, "bootA", "rootA", "corium-boot-a", 3);
-  if (options.slotB !== undefined) slot(options.slotB.rootHash, "bootB", "rootB", "corium-boot-b", 4);
+  writeSlot(options.rootHash, "bootA", "rootA", "corium-boot-a", 3);
+  if (options.slotB !== undefined) writeSlot(options.slotB.rootHash, "bootB", "rootB", "corium-boot-b", 4);
   makeExt4(join(work, "ext4"), size("state"), "corium-state", uuid(7));
-  putFile(disk, join(work, "ext4"), at("state"));
+  writeFileAt(disk, join(work, "ext4"), startOf("state"));
   makeExt4(join(work, "ext4"), size("data"), "corium-data", uuid(8));
-  putFile(disk, join(work, "ext4"), at("data"));
+  writeFileAt(disk, join(work, "ext4"), startOf("data"));
   rmSync(work, { recursive: true, force: true });
 }

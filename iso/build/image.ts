@@ -1,4 +1,7 @@
-/** The root image: the tree with `corium` and k0s in it as a squashfs, the list of its pieces, and the dm-verity tree over both. */
+/**
+ * Builds the root image: a squashfs of the tree with `corium` and k0s, its chunk list, and a dm-verity hash tree over
+ * both.
+ */
 import {
   appendFileSync,
   chmodSync,
@@ -19,11 +22,11 @@ import { TEST_FILES } from "./test-files.ts";
 
 export interface RootImage {
   readonly key: string;
-  /** squashfs and hash tree in one file. */
+  /** The file that holds both the squashfs and the hash tree. */
   readonly file: string;
   readonly sha256: string;
   readonly rootHash: string;
-  /** The size of the squashfs and its list: where the verity superblock lies. */
+  /** The offset of the verity superblock, which equals the size of the squashfs plus its chunk list. */
   readonly hashOffsetBytes: number;
 }
 
@@ -32,14 +35,14 @@ export interface ImageOptions {
   readonly work: string;
   readonly version: string;
   readonly epoch: number;
-  /** The compiled program; also `cctl`, by its other name. */
+  /** The path of the compiled program. It also serves as `cctl`, through a symlink. */
   readonly binary: string;
-  /** A tree laid over the root: `usr/bin/k0s` and what belongs to it. */
+  /** A directory with `usr/bin/k0s` and related files, which is copied over the root. */
   readonly k0s: string;
   readonly k0sName: K0s["name"];
-  /** What says which release it is and whom it trusts, by path. */
+  /** The files that identify the release and the keys it trusts, by path. */
   readonly releaseFiles: Readonly<Record<string, string>>;
-  /** A tree laid over all else. */
+  /** An extra directory that is copied over the root last. */
   readonly added?: string;
   readonly hasDevShell: boolean;
   readonly zstdLevel: number;
@@ -61,8 +64,8 @@ function osRelease(options: ImageOptions): string {
   ].join("\n");
 }
 
-function put(root: string, path: string, content: string): void {
-  // The tree is hard links into the cache: never write into a file that is there.
+function replaceFile(root: string, path: string, content: string): void {
+  // The tree consists of hard links into the cache, so replace an existing file instead of writing into it.
   rmSync(join(root, path), { recursive: true, force: true });
   mkdirSync(dirname(join(root, path)), { recursive: true });
   writeFileSync(join(root, path), content);
@@ -79,24 +82,24 @@ export function assembleRoot(rootfs: Rootfs, options: ImageOptions, root: string
   rmSync(root, { recursive: true, force: true });
   mkdirSync(dirname(root), { recursive: true });
   run(["cp", "-al", rootfs.folder, root]);
-  const layOver = (tree: string) =>
+  const copyOverRoot = (tree: string) =>
     run(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
-  layOver(options.k0s);
+  copyOverRoot(options.k0s);
   copyFileSync(options.binary, join(root, "usr/bin/corium"));
   chmodSync(join(root, "usr/bin/corium"), 0o755);
   symlinkSync("corium", join(root, "usr/bin/cctl"));
-  for (const [path, text] of Object.entries(filesOfRelease(options))) put(root, path, text);
-  // systemd never starts with a clock before this file's time.
-  put(root, "usr/lib/clock-epoch", "");
+  for (const [path, text] of Object.entries(filesOfRelease(options))) replaceFile(root, path, text);
+  // systemd advances the clock at boot to at least this file's modification time.
+  replaceFile(root, "usr/lib/clock-epoch", "");
   if (options.hasDevShell) {
-    for (const [path, text] of Object.entries(TEST_FILES)) put(root, `usr/lib/systemd/${path}`, text);
+    for (const [path, text] of Object.entries(TEST_FILES)) replaceFile(root, `usr/lib/systemd/${path}`, text);
     mkdirSync(join(root, "usr/lib/systemd/system/sysinit.target.wants"), { recursive: true });
     symlinkSync(
       "../corium-dev-shell.service",
       join(root, "usr/lib/systemd/system/sysinit.target.wants/corium-dev-shell.service"),
     );
   }
-  if (options.added !== undefined) layOver(options.added);
+  if (options.added !== undefined) copyOverRoot(options.added);
 }
 
 export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage {
@@ -113,7 +116,7 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     level: options.zstdLevel,
     recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/pieces.ts")]),
   });
-  const folder = cached(
+  const directory = cached(
     options.cache,
     "image",
     key,
@@ -122,10 +125,11 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
       const root = join(options.work, "image-root");
       assembleRoot(rootfs, options, root);
       const image = join(target, "root.img");
-      const last = join(options.work, "sort");
-      // Lower priority is written later: what each release changes moves nothing else.
+      const sortFile = join(options.work, "sort");
+      // mksquashfs writes low-priority files last. Putting the files that change in every release there keeps all other
+      // data at the same offsets.
       const changing = ["/usr/bin/corium", ...Object.keys(filesOfRelease(options))];
-      writeFileSync(last, changing.map((path) => `${path.slice(1)} -32000\n`).join(""));
+      writeFileSync(sortFile, changing.map((path) => `${path.slice(1)} -32000\n`).join(""));
       run([
         "mksquashfs",
         root,
@@ -140,7 +144,7 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
         "-b",
         "262144",
         "-sort",
-        last,
+        sortFile,
         "-all-time",
         String(options.epoch),
         "-mkfs-time",
@@ -160,7 +164,7 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
         "--hash-block-size=4096",
         "--hash=sha256",
         "--salt=-",
-        // Any fixed one: two builds of the same tree are the same bytes.
+        // A fixed UUID makes two builds of the same tree byte-identical.
         "--uuid=c0000000-0000-4000-8000-000000000001",
       ]);
       const rootHash = /^Root hash:\s+([0-9a-f]{64})$/m.exec(output)?.[1];
@@ -172,6 +176,6 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     },
     3,
   );
-  const facts = JSON.parse(readFileSync(join(folder, "image.json"), "utf8")) as Omit<RootImage, "key" | "file">;
-  return { key, file: join(folder, "root.img"), ...facts };
+  const imageInfo = JSON.parse(readFileSync(join(directory, "image.json"), "utf8")) as Omit<RootImage, "key" | "file">;
+  return { key, file: join(directory, "root.img"), ...imageInfo };
 }

@@ -1,4 +1,4 @@
-/** The two initramfs: a small one for CD and disk, one with network drivers for PXE. */
+/** Builds two initramfs images: a small one for CD and disk, and one with network drivers for PXE. */
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
@@ -11,7 +11,10 @@ import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 export interface BootFiles {
   readonly key: string;
-  /** vmlinuz, initrd, initrd-net, packages, and what takeBootFiles and grub-mkimage make. */
+  /**
+   * The directory with vmlinuz, initrd, initrd-net, the package list, and the output of copyBootloaderFiles and
+   * grub-mkimage.
+   */
   readonly folder: string;
 }
 
@@ -22,25 +25,25 @@ interface InitrdOptions {
   readonly epoch: number;
 }
 
-/** No root lies on iSCSI, and the rules of sg3 would give disks other names than the running system does. */
+/** The root is never on iSCSI, and the sg3 rules would name disks differently from the running system. */
 const UNWANTED_HOOKS = ["hooks/iscsi", "scripts/local-top/iscsi", "scripts/local-bottom/iscsi", "hooks/sg3-utils"];
 
-/** Left to themselves, Debian's hooks take the microcode of the processor that builds the image. */
+/** By default, Debian's hooks include only the microcode for the CPU of the build machine. */
 function chooseMicrocode(root: string, mode: "early" | "no"): void {
   writeFileSync(join(root, "etc/default/intel-microcode"), `IUCODE_TOOL_INITRAMFS=${mode}\nIUCODE_TOOL_SCANCPUS=no\n`);
   writeFileSync(join(root, "etc/default/amd64-microcode"), `AMD64UCODE_INITRAMFS=${mode}\n`);
 }
 
-/** An initramfs that could touch a foreign disk is not built at all. */
-function inspect(root: string, name: string): void {
+/** Fails the build if the initramfs breaks a content rule, for example if it could touch a foreign disk. */
+function validateInitrd(root: string, name: string): void {
   inRoot(root, ["unmkinitramfs", `/${name}`, "/unpacked"]);
   const unpacked = existsSync(join(root, "unpacked/main")) ? join(root, "unpacked/main") : join(root, "unpacked");
   const contents = new Map<string, number>();
   for (const path of new Glob("**/*").scanSync({ cwd: unpacked, dot: true, followSymlinks: false })) {
     contents.set(path, lstatSync(join(unpacked, path)).size);
   }
-  const complaints = initrdComplaints(contents, readFileSync(join(unpacked, "etc/mdadm/mdadm.conf"), "utf8"));
-  if (complaints.length > 0) throw new BuildError(`the ${name} is not fit to boot:\n${complaints.join("\n")}`);
+  const problems = initrdComplaints(contents, readFileSync(join(unpacked, "etc/mdadm/mdadm.conf"), "utf8"));
+  if (problems.length > 0) throw new BuildError(`the ${name} is not fit to boot:\n${problems.join("\n")}`);
   rmSync(join(root, "unpacked"), { recursive: true, force: true });
 }
 
@@ -56,7 +59,7 @@ export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
     epoch,
     recipe: hashTrees([import.meta.path]),
   });
-  const folder = cached(cache, "boot", key, (target) => {
+  const directory = cached(cache, "boot", key, (target) => {
     const root = join(work, "initrd-root");
     unpackBase(base, root);
     mkdirSync(target);
@@ -70,7 +73,7 @@ export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
     const kernel = kernelOf(root);
     cpSync(kernel.file, join(target, "vmlinuz"));
     for (const path of UNWANTED_HOOKS) rmSync(join(root, "usr/share/initramfs-tools", path));
-    // What boots over the network only installs the other one, and does without microcode.
+    // The network initramfs is only used to install, so it needs no microcode.
     for (const [name, hasNetwork, microcode] of [
       ["initrd", "n", "early"],
       ["initrd-net", "y", "no"],
@@ -80,19 +83,19 @@ export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
         CORIUM_NETWORK: hasNetwork,
         SOURCE_DATE_EPOCH: String(epoch),
       });
-      inspect(root, name);
+      validateInitrd(root, name);
       renameSync(join(root, name), join(target, name));
     }
-    // The hooks say nothing when they fail.
-    const lacking = lackingMicrocode(readFileSync(join(target, "initrd")));
-    if (lacking.length > 0) throw new BuildError(`the initrd does not begin with microcode for ${lacking.join(", ")}`);
-    // GRUB's own tool and modules must be of one version, so it runs in the tree that it came with.
+    // The microcode hooks fail silently, so check the result.
+    const missing = lackingMicrocode(readFileSync(join(target, "initrd")));
+    if (missing.length > 0) throw new BuildError(`the initrd does not begin with microcode for ${missing.join(", ")}`);
+    // grub-mkimage and the GRUB modules must have the same version, so run it inside the tree.
     inRoot(root, ["grub-mkimage", "-O", "i386-pc", "-p", installedCorePrefix, "-o", "/core.img", ...BIOS_MODULES]);
     renameSync(join(root, "core.img"), join(target, "core.img"));
-    // Without a device in its prefix it takes what the BIOS started it from: CD or stick.
+    // With no device in its prefix, GRUB uses the device that the BIOS booted from, whether CD or USB drive.
     inRoot(root, ["grub-mkimage", "-O", "i386-pc-eltorito", "-p", "/boot/grub", "-o", "/core.img", ...BIOS_MODULES]);
     renameSync(join(root, "core.img"), join(target, "eltorito.img"));
     rmSync(root, { recursive: true, force: true });
   });
-  return { key, folder };
+  return { key, folder: directory };
 }

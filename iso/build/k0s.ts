@@ -1,11 +1,14 @@
-/** Where k0s comes from: the release (verified), a file (verified), or what only development may use: any file, the stand-in. */
+/**
+ * Provides k0s for the image: a verified download or a verified local file. Development builds may also use an
+ * unverified file or the simulator.
+ */
 import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { k0sLock } from "../../k0s/lock.ts";
 import { BuildError, cached, hashTrees, keyOf, run, say, sha256File } from "./run.ts";
 
 export interface K0s {
-  /** Tree to lay over the root. */
+  /** The directory to copy over the root. */
   readonly tree: string;
   readonly name: "release" | "unlocked" | "sim" | "none";
 }
@@ -16,11 +19,11 @@ interface K0sOptions {
   /** `download`, `sim`, `none` (development only) or a path. */
   readonly source: string;
   readonly version?: string;
-  /** Also a file that k0s/k0s.lock.json does not know: development only. */
+  /** Accepts a file that is not listed in k0s/k0s.lock.json. For development only. */
   readonly takesUnlocked?: boolean;
-  /** A download that takes longer is given up. Default: it may take as long as it likes. */
+  /** The download timeout. By default there is none. */
   readonly limitSeconds?: number;
-  /** Where releases lie, each in a folder of its version. */
+  /** The base URL of the releases, with one directory per version. */
   readonly releases?: string;
   readonly repository: string;
   readonly cache: string;
@@ -33,14 +36,14 @@ function lockedHash(version: string): string {
   return hash;
 }
 
-function place(file: string, folder: string): void {
-  mkdirSync(join(folder, "usr/bin"), { recursive: true });
-  copyFileSync(file, join(folder, "usr/bin/k0s"));
-  chmodSync(join(folder, "usr/bin/k0s"), 0o755);
+function installBinary(file: string, directory: string): void {
+  mkdirSync(join(directory, "usr/bin"), { recursive: true });
+  copyFileSync(file, join(directory, "usr/bin/k0s"));
+  chmodSync(join(directory, "usr/bin/k0s"), 0o755);
 }
 
-const isNot = (file: string, version: string, got: string): string =>
-  `${file} is not k0s ${version}: wanted SHA-256 ${lockedHash(version)}, got ${got}`;
+const formatHashMismatch = (file: string, version: string, actualHash: string): string =>
+  `${file} is not k0s ${version}: wanted SHA-256 ${lockedHash(version)}, got ${actualHash}`;
 
 function download(file: string, version: string, { releases = RELEASES, limitSeconds }: K0sOptions): void {
   const name = encodeURIComponent(version);
@@ -57,7 +60,7 @@ function download(file: string, version: string, { releases = RELEASES, limitSec
   );
 }
 
-/** As `k0s version` prints it. */
+/** Returns the version in the form that `k0s version` prints. */
 export function k0sVersionOf({ name, tree }: K0s, version = k0sLock.default): string {
   if (name === "unlocked") return run([join(tree, "usr/bin/k0s"), "version"]).trim();
   return { release: version, sim: `${k0sLock.default}-sim`, none: "none" }[name];
@@ -73,7 +76,10 @@ export function standInBanner(): string {
   ].join("\n");
 }
 
-/** Throws with words when there is nothing to be had; the caller decides whether the stand-in will do. */
+/**
+ * Returns the requested k0s, or throws a BuildError if it is unavailable. The caller decides whether to fall back to
+ * the simulator.
+ */
 export function getK0s(options: K0sOptions): K0s {
   const { repository, cache, work, source } = options;
   const version = options.version ?? k0sLock.default;
@@ -96,9 +102,9 @@ export function getK0s(options: K0sOptions): K0s {
       const file = join(work, "k0s-download");
       mkdirSync(work, { recursive: true });
       download(file, version, options);
-      const got = sha256File(file);
-      if (got !== lockedHash(version)) throw new BuildError(isNot(file, version, got));
-      place(file, target);
+      const actualHash = sha256File(file);
+      if (actualHash !== lockedHash(version)) throw new BuildError(formatHashMismatch(file, version, actualHash));
+      installBinary(file, target);
       rmSync(file, { force: true });
     });
     return { tree, name: "release" };
@@ -108,8 +114,8 @@ export function getK0s(options: K0sOptions): K0s {
   const isLocked = hash === lockedHash(version);
   if (!isLocked && options.takesUnlocked !== true)
     throw new BuildError(
-      `${isNot(source, version, hash)}\na development image may hold it all the same: with --unlocked-k0s`,
+      `${formatHashMismatch(source, version, hash)}\na development image may hold it all the same: with --unlocked-k0s`,
     );
-  const tree = cached(cache, "k0s", keyOf({ hash }), (target) => place(source, target));
+  const tree = cached(cache, "k0s", keyOf({ hash }), (target) => installBinary(source, target));
   return { tree, name: isLocked ? "release" : "unlocked" };
 }

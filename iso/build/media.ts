@@ -1,4 +1,4 @@
-/** The artefacts: the hybrid ISO and the files for PXE. */
+/** Builds the boot media: the hybrid ISO and the PXE files. */
 import { copyFileSync, linkSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ipxeScript, mediumEarlyConfig, mediumGrubConfig } from "../grub.ts";
@@ -14,9 +14,9 @@ export interface MediaOptions {
   readonly work: string;
   readonly version: string;
   readonly epoch: number;
-  /** A document baked in; travels as a further segment of the initramfs, so that the root stays as it is. */
+  /** A document to embed. It is added as an extra initramfs segment, so that the root image stays unchanged. */
   readonly baked?: string;
-  /** Kernel arguments of the live system, put where a person would put theirs. */
+  /** Extra kernel arguments for the live system. They go in the same place where a user would add them. */
   readonly args?: string;
 }
 
@@ -29,13 +29,13 @@ export function link(from: string, to: string): void {
   }
 }
 
-/** FAT with shim, GRUB and MokManager, as the firmware looks for them on removable media. */
-function makeEspImage(boot: BootFiles, path: string, config: string, options: MediaOptions): void {
+/** Builds a FAT image with shim, GRUB and MokManager at the paths where firmware looks on removable media. */
+function buildEspImage(boot: BootFiles, path: string, config: string, options: MediaOptions): void {
   const env = { SOURCE_DATE_EPOCH: String(options.epoch), MTOOLS_SKIP_CHECK: "1" };
   writeFileSync(path, "");
   truncateSync(path, 8 * 1024 * 1024);
   run(["mkfs.vfat", "-n", "CORIUM-EFI", "-i", "c0000001", "--invariant", path], { env });
-  for (const folder of ["::EFI", "::EFI/BOOT", "::EFI/debian"]) run(["mmd", "-i", path, folder], { env });
+  for (const directory of ["::EFI", "::EFI/BOOT", "::EFI/debian"]) run(["mmd", "-i", path, directory], { env });
   writeFileSync(`${path}.cfg`, config);
   const files = { "shimx64.efi": "BOOT/BOOTX64.EFI", "grubx64.efi": "BOOT/grubx64.efi", "mmx64.efi": "BOOT/mmx64.efi" };
   for (const [name, target] of Object.entries(files)) {
@@ -50,7 +50,8 @@ export function makeIso(boot: BootFiles, image: RootImage, iso: string, options:
   mkdirSync(join(tree, "corium/id"), { recursive: true });
   mkdirSync(join(tree, "boot/grub"), { recursive: true });
   writeFileSync(join(tree, "corium/id", image.rootHash.slice(0, 32)), "");
-  // GRUB started from the El Torito image by UEFI takes the CD for its root, from a stick the FAT partition.
+  // Under UEFI, GRUB's root is the CD when booted through El Torito and the FAT partition when booted from USB, so both
+  // get the early config.
   const early = mediumEarlyConfig(image.rootHash);
   mkdirSync(join(tree, "EFI/debian"), { recursive: true });
   writeFileSync(join(tree, "EFI/debian/grub.cfg"), early);
@@ -63,9 +64,10 @@ export function makeIso(boot: BootFiles, image: RootImage, iso: string, options:
 
   link(join(boot.folder, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
   const esp = join(options.work, "esp.img");
-  makeEspImage(boot, esp, early, options);
+  buildEspImage(boot, esp, early, options);
 
-  // Or the ISO would hold the time of this build. Links into the cache are touched too, which nothing minds.
+  // Reset the timestamps, or the ISO would record the time of this build. This also touches files hard-linked into the
+  // cache, which is harmless.
   run(["find", tree, "-exec", "touch", "--no-dereference", "--date", `@${options.epoch}`, "{}", "+"]);
   run(
     [
@@ -108,21 +110,24 @@ export function makeIso(boot: BootFiles, image: RootImage, iso: string, options:
   rmSync(tree, { recursive: true, force: true });
 }
 
-export function makePxe(boot: BootFiles, image: RootImage, folder: string, options: MediaOptions): void {
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  for (const name of ["vmlinuz", "initrd", "initrd-net"]) link(join(boot.folder, name), join(folder, name));
-  link(image.file, join(folder, "root.squashfs"));
+export function makePxe(boot: BootFiles, image: RootImage, directory: string, options: MediaOptions): void {
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  for (const name of ["vmlinuz", "initrd", "initrd-net"]) link(join(boot.folder, name), join(directory, name));
+  link(image.file, join(directory, "root.squashfs"));
   const isBaked = options.baked !== undefined;
-  if (options.baked !== undefined) writeFileSync(join(folder, "baked.img"), bakedSegment(options.baked));
+  if (options.baked !== undefined) writeFileSync(join(directory, "baked.img"), bakedSegment(options.baked));
   const { version, args = "" } = options;
-  writeFileSync(join(folder, "boot.ipxe"), ipxeScript({ ...image, version, isBaked, args }));
+  writeFileSync(join(directory, "boot.ipxe"), ipxeScript({ ...image, version, isBaked, args }));
 }
 
-/** What an installation writes to a disk, for tools and tests outside the image; the cache forgets. */
-export function linkBootFiles(boot: BootFiles, folder: string): string {
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  for (const name of INSTALLED_FILES) link(join(boot.folder, name), join(folder, name));
-  return folder;
+/**
+ * Exports the bootloader files that an installation writes to disk, for tools and tests outside the image. They cannot
+ * use the cache, which evicts old entries.
+ */
+export function linkBootFiles(boot: BootFiles, directory: string): string {
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  for (const name of INSTALLED_FILES) link(join(boot.folder, name), join(directory, name));
+  return directory;
 }

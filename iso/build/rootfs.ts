@@ -1,4 +1,7 @@
-/** Debian's tree made into ours: files added, units masked, accounts made, everything unneeded removed. */
+/**
+ * Turns the Debian tree into Corium's root filesystem: adds files, masks units, creates accounts and removes everything
+ * unneeded.
+ */
 import {
   chmodSync,
   cpSync,
@@ -42,7 +45,7 @@ function replaceWithLink(root: string, path: string, target: string): void {
   symlinkSync(target, full);
 }
 
-function put(root: string, path: string, content: string, mode = 0o644): void {
+function replaceFile(root: string, path: string, content: string, mode = 0o644): void {
   const full = join(root, path);
   mkdirSync(dirname(full), { recursive: true });
   rmSync(full, { force: true });
@@ -59,19 +62,19 @@ function configure(root: string, boot: BootFiles): void {
   inRoot(root, ["systemd-sysusers"]);
   inRoot(root, ["systemctl", "preset-all"]);
   inRoot(root, ["systemctl", "set-default", "multi-user.target"]);
-  // Nobody logs in: no password anywhere, root included, and no shell behind the name.
+  // Disable all logins: no account has a password, and root has no shell.
   inRoot(root, ["sed", "-i", "s/^\\([^:]*\\):[^:]*:/\\1:!*:/", "/etc/shadow"]);
   inRoot(root, ["sed", "-i", "s#^root:\\(.*\\):/bin/bash$#root:\\1:/usr/sbin/nologin#", "/etc/passwd"]);
   rmSync(join(root, "etc/shadow-"), { force: true });
   rmSync(join(root, "etc/passwd-"), { force: true });
 
-  put(root, "etc/machine-id", "", 0o444);
+  replaceFile(root, "etc/machine-id", "", 0o444);
   replaceWithLink(root, "etc/resolv.conf", "../run/systemd/resolve/stub-resolv.conf");
   replaceWithLink(root, "etc/mtab", "../proc/self/mounts");
   replaceWithLink(root, "etc/localtime", "/usr/share/zoneinfo/Etc/UTC");
-  put(root, "etc/fstab", "# Mounted by the initramfs and by rendered .mount units.\n");
-  put(root, "etc/securetty", "");
-  // Source 4 of the document: whatever the initramfs found baked into this medium.
+  replaceFile(root, "etc/fstab", "# Mounted by the initramfs and by rendered .mount units.\n");
+  replaceFile(root, "etc/securetty", "");
+  // This is the fourth source of the document: the file that the initramfs found embedded in the boot media.
   replaceWithLink(root, "usr/share/corium/config.yaml", "/run/corium/baked/config.yaml");
 
   const files = join(root, "usr/share/corium/boot");
@@ -79,21 +82,24 @@ function configure(root: string, boot: BootFiles): void {
   for (const name of INSTALLED_FILES) {
     cpSync(join(boot.folder, name), join(files, name));
   }
-  put(root, "usr/share/corium/boot/grub.cfg", installedGrubConfig());
+  replaceFile(root, "usr/share/corium/boot/grub.cfg", installedGrubConfig());
   const sums = ["vmlinuz", "initrd"].map((name) => `${sha256File(join(boot.folder, name))}  ${name}\n`);
-  put(root, "usr/share/corium/boot/SHA256SUMS", sums.join(""));
+  replaceFile(root, "usr/share/corium/boot/SHA256SUMS", sums.join(""));
   cpSync(join(boot.folder, "packages"), join(root, "usr/share/corium/packages"));
 }
 
-const LISTS_MISSING = `
+const LIST_MISSING_LIBRARIES_SCRIPT = `
 for program in /usr/bin/* /usr/sbin/* /usr/lib/systemd/systemd* /usr/lib/x86_64-linux-gnu/security/*; do
   [ -f "$program" ] || continue
   /lib64/ld-linux-x86-64.so.2 --list "$program" 2>&1 >/dev/null | grep "cannot open shared object" || true
 done`;
 
-/** What was removed must be needed by nothing that stays: it would show on a node only, when the program is called. */
+/**
+ * Fails the build if a remaining program needs a removed library. Otherwise the error would only appear on a node, when
+ * the program runs.
+ */
 function checkLibraries(root: string): void {
-  const missing = inRoot(root, ["sh", "-c", LISTS_MISSING]).trim();
+  const missing = inRoot(root, ["sh", "-c", LIST_MISSING_LIBRARIES_SCRIPT]).trim();
   if (missing !== "")
     throw new BuildError(`programs of the image need libraries that iso/packages.ts removes:\n${missing}`);
 }
@@ -116,12 +122,13 @@ export function makeRootfs(base: Base, boot: BootFiles, options: { repository: s
     ],
     recipe: hashTrees([import.meta.path]),
   });
-  const folder = cached(options.cache, "rootfs", key, (root) => {
+  const directory = cached(options.cache, "rootfs", key, (root) => {
     unpackBase(base, root);
     for (const tree of trees) addTree(root, tree);
     configure(root, boot);
     const kernel = kernelOf(root).release;
-    // `/boot` goes; here k0s finds it, too, and says of what it needs whether the kernel has it.
+    // `/boot` is removed below. k0s also looks for the kernel config here when it checks for the kernel features it
+    // needs.
     renameSync(join(root, `boot/config-${kernel}`), join(root, `usr/lib/modules/${kernel}/config`));
     removeMatches(join(root, "usr/lib/modules", kernel, "kernel"), PRUNED_MODULES);
     inRoot(root, ["depmod", kernel]);
@@ -129,8 +136,8 @@ export function makeRootfs(base: Base, boot: BootFiles, options: { repository: s
     if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatches(root, PRUNED_WITHOUT_KEEPALIVED);
     checkLibraries(root);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
-    const complaints = treeComplaints([...paths]);
-    if (complaints.length > 0) throw new BuildError(`the tree is not fit for a node:\n${complaints.join("\n")}`);
+    const problems = treeComplaints([...paths]);
+    if (problems.length > 0) throw new BuildError(`the tree is not fit for a node:\n${problems.join("\n")}`);
     for (const name of VAR_FOLDERS) mkdirSync(join(root, "usr/share/corium/var", name), { recursive: true });
     chmodSync(join(root, "usr/share/corium/var/tmp"), 0o1777);
     symlinkSync("/run", join(root, "usr/share/corium/var/run"));
@@ -140,5 +147,5 @@ export function makeRootfs(base: Base, boot: BootFiles, options: { repository: s
     }
     if (existsSync(join(root, "dev/null"))) unlinkSync(join(root, "dev/null"));
   });
-  return { key, folder };
+  return { key, folder: directory };
 }

@@ -1,4 +1,6 @@
-/** Programs, caches and progress of the image build. Build-time only: nothing here is in the node's program. */
+/**
+ * Runs programs, caches stages and logs progress for the image build. None of this code ships in the node's program.
+ */
 import { createHash } from "node:crypto";
 import {
   existsSync,
@@ -14,7 +16,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 
-/** Something the person who builds can act on; caught once, in build.ts. */
+/** A build failure that the user can fix. It is caught once, in build.ts. */
 export class BuildError extends Error {}
 
 export interface RunOptions {
@@ -23,24 +25,29 @@ export interface RunOptions {
   readonly input?: string | Uint8Array;
 }
 
-/** Runs a program to its end; its output is shown only when it fails. */
+/**
+ * Runs a program to completion and returns its stdout. If the program fails, throws a BuildError with the end of its
+ * output.
+ */
 export function run(argv: readonly string[], options: RunOptions = {}): string {
   const [program = ""] = argv;
   if (Bun.which(program) === null) {
     throw new BuildError(`${program} is not installed; ./dev names the Debian packages that the build needs`);
   }
-  const done = Bun.spawnSync([...argv], {
+  const result = Bun.spawnSync([...argv], {
     ...(options.cwd !== undefined && { cwd: options.cwd }),
     env: { ...process.env, LC_ALL: "C", ...options.env },
     stdin: options.input === undefined ? "ignore" : Buffer.from(options.input),
     stdout: "pipe",
     stderr: "pipe",
   });
-  if (done.exitCode !== 0) {
-    const tail = (done.stdout.toString() + done.stderr.toString()).trimEnd().split("\n").slice(-30).join("\n");
-    throw new BuildError(`${argv.slice(0, 6).join(" ")} … failed with ${done.exitCode ?? done.signalCode}:\n${tail}`);
+  if (result.exitCode !== 0) {
+    const tail = (result.stdout.toString() + result.stderr.toString()).trimEnd().split("\n").slice(-30).join("\n");
+    throw new BuildError(
+      `${argv.slice(0, 6).join(" ")} … failed with ${result.exitCode ?? result.signalCode}:\n${tail}`,
+    );
   }
-  return done.stdout.toString();
+  return result.stdout.toString();
 }
 
 export const sha256File = (path: string): string => {
@@ -49,7 +56,7 @@ export const sha256File = (path: string): string => {
   return hash.digest("hex");
 };
 
-/** Names, modes and content of files and folders, in a stable order. */
+/** Hashes the names, executable bits and contents of the given files and directories, in a stable order. */
 export function hashTrees(paths: readonly string[]): string {
   const hash = createHash("sha256");
   const visit = (path: string, name: string): void => {
@@ -77,18 +84,21 @@ export function say(text: string): void {
   process.stdout.write(`[${seconds} s] ${text}\n`);
 }
 
-/** Runs one stage unless its result is there: `make` fills a temporary path, which is renamed when complete. */
-export function cached(folder: string, name: string, key: string, make: (path: string) => void, keep = 2): string {
-  mkdirSync(folder, { recursive: true });
-  const path = join(folder, `${name}-${key}`);
+/**
+ * Returns the cached result of a build stage, building it first if needed. `make` fills a temporary path, which is
+ * renamed once it is complete.
+ */
+export function cached(directory: string, name: string, key: string, make: (path: string) => void, keep = 2): string {
+  mkdirSync(directory, { recursive: true });
+  const path = join(directory, `${name}-${key}`);
   if (existsSync(path)) {
     say(`${name}: from the cache (${key})`);
     utimesSync(path, new Date(), new Date());
     return path;
   }
-  const begun = performance.now();
+  const startMs = performance.now();
   say(`${name}: making it`);
-  const partial = join(folder, `.partial-${name}-${key}`);
+  const partial = join(directory, `.partial-${name}-${key}`);
   rmSync(partial, { recursive: true, force: true });
   try {
     make(partial);
@@ -98,11 +108,11 @@ export function cached(folder: string, name: string, key: string, make: (path: s
   }
   renameSync(partial, path);
   utimesSync(path, new Date(), new Date());
-  say(`${name}: made in ${((performance.now() - begun) / 1000).toFixed(1)} s`);
-  const old = readdirSync(folder)
+  say(`${name}: made in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+  const entries = readdirSync(directory)
     .filter((entry) => /^[0-9a-f]{16}$/.test(entry.slice(name.length + 1)) && entry.startsWith(`${name}-`))
-    .map((entry) => ({ entry, mtimeMs: statSync(join(folder, entry)).mtimeMs }))
+    .map((entry) => ({ entry, mtimeMs: statSync(join(directory, entry)).mtimeMs }))
     .toSorted((a, b) => b.mtimeMs - a.mtimeMs);
-  for (const { entry } of old.slice(keep)) rmSync(join(folder, entry), { recursive: true, force: true });
+  for (const { entry } of entries.slice(keep)) rmSync(join(directory, entry), { recursive: true, force: true });
   return path;
 }

@@ -13,30 +13,30 @@ const own = await mintAuthority({ commonName: "releases", nowMs: Date.now(), ran
 const both = join(top, "both.pem");
 writeFileSync(both, `${own.privateKey}\n${own.certificate}`);
 
-test("a key in the certificate's file does not reach the keyring", () => {
+test("keeps a private key in the certificate file out of the keyring", () => {
   const { keyring } = getSigning({ ...NONE, key: both, certificate: both, keyring: both });
   expect(keyring.match(/BEGIN [A-Z ]+/g)).toEqual(["BEGIN CERTIFICATE", "BEGIN CERTIFICATE"]);
 });
 
-test("a release without a key trusts nobody, and makes none", () => {
+test("gives a release without a key an empty keyring, and generates no key", () => {
   expect([getSigning(NONE), existsSync(NONE.folder)]).toEqual([{ keyring: "" }, false]);
   expect(() => getSigning({ ...NONE, key: both })).toThrow("go together");
   expect(() => getSigning({ ...NONE, keyring: import.meta.path })).toThrow("holds no PEM certificate");
 });
 
-describe.skipIf(Bun.which("openssl") === null)("the key of development builds [needs openssl]", () => {
-  const folder = join(top, "signing");
+describe.skipIf(Bun.which("openssl") === null)("the development signing key [needs openssl]", () => {
+  const directory = join(top, "signing");
 
-  test("is made once, for its owner alone", () => {
-    const signing = getSigning({ ...NONE, isRelease: false, folder });
-    expect(getSigning({ ...NONE, isRelease: false, folder })).toEqual(signing);
-    expect(statSync(folder).mode & 0o077).toBe(0);
+  test("is generated once and is accessible only to its owner", () => {
+    const signing = getSigning({ ...NONE, isRelease: false, folder: directory });
+    expect(getSigning({ ...NONE, isRelease: false, folder: directory })).toEqual(signing);
+    expect(statSync(directory).mode & 0o077).toBe(0);
   });
 
-  test("is trusted by no release: not as its signer, not among others in its keyring", () => {
-    const [signer, keyring] = [developmentSigner(folder), join(top, "keyring.pem")];
+  test("is refused in a release, both as the signer and in the keyring", () => {
+    const [signer, keyring] = [developmentSigner(directory), join(top, "keyring.pem")];
     writeFileSync(keyring, `${own.certificate}\n${readFileSync(signer.certificate, "utf8")}`);
-    for (const given of [signer, { key: both, certificate: both, keyring }])
-      expect(() => getSigning({ ...NONE, ...given })).toThrow("does not trust the key of a development build");
+    for (const options of [signer, { key: both, certificate: both, keyring }])
+      expect(() => getSigning({ ...NONE, ...options })).toThrow("does not trust the key of a development build");
   });
 });

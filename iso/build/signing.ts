@@ -1,4 +1,4 @@
-/** Who signs a build's bundle, and whose bundles its image takes. */
+/** Chooses the key that signs a build's bundle, and the certificates that its image trusts. */
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -10,59 +10,64 @@ export interface Signer {
 }
 
 export interface Signing {
-  /** Absent: no bundle is made. */
+  /** If there is no signer, no bundle is built. */
   readonly signer?: Signer;
-  /** PEM. */
+  /** The trusted certificates, in PEM format. */
   readonly keyring: string;
 }
 
 interface SigningOptions {
   readonly key: string | undefined;
   readonly certificate: string | undefined;
-  /** More certificates to trust: those of the keys that will sign later releases. */
+  /** A file of additional certificates to trust, for the keys that will sign later releases. */
   readonly keyring: string | undefined;
   readonly isRelease: boolean;
-  /** Where the key of development builds lies. */
+  /** The directory that holds the development signing key. */
   readonly folder: string;
 }
 
-const DEVELOPMENT = "CN=Corium development build";
+const DEVELOPMENT_SUBJECT = "CN=Corium development build";
 
-/** Made once for a checkout, so that its builds upgrade each other. Of two builds that make one at once the first wins. */
-export function developmentSigner(folder: string): Signer {
-  const signerIn = (at: string): Signer => ({ key: join(at, "key.pem"), certificate: join(at, "cert.pem") });
-  if (existsSync(folder)) return signerIn(folder);
-  mkdirSync(dirname(folder), { recursive: true });
-  const draft = mkdtempSync(`${folder}.`);
+/**
+ * Returns the development signing key, generating it once per checkout so that its builds can upgrade each other. If
+ * two builds generate one at the same time, the first wins.
+ */
+export function developmentSigner(directory: string): Signer {
+  const signerIn = (path: string): Signer => ({ key: join(path, "key.pem"), certificate: join(path, "cert.pem") });
+  if (existsSync(directory)) return signerIn(directory);
+  mkdirSync(dirname(directory), { recursive: true });
+  const draft = mkdtempSync(`${directory}.`);
   const { key, certificate } = signerIn(draft);
   const kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-days", "36500"];
-  run(["openssl", "req", "-x509", ...kind, "-subj", `/${DEVELOPMENT}`, "-keyout", key, "-out", certificate]);
+  run(["openssl", "req", "-x509", ...kind, "-subj", `/${DEVELOPMENT_SUBJECT}`, "-keyout", key, "-out", certificate]);
   try {
-    renameSync(draft, folder);
-    say(`made a key for development builds in ${folder}`);
+    renameSync(draft, directory);
+    say(`made a key for development builds in ${directory}`);
   } catch (error) {
     rmSync(draft, { recursive: true });
-    if (!existsSync(folder)) throw error;
+    if (!existsSync(directory)) throw error;
   }
-  return signerIn(folder);
+  return signerIn(directory);
 }
 
-/** Only the certificates: a file may hold its key too, and that must not get into an image. */
-function certificatesIn(path: string): readonly X509Certificate[] {
+/**
+ * Reads only the certificates from a PEM file. The file may also hold a private key, which must never reach an image.
+ */
+function readCertificates(path: string): readonly X509Certificate[] {
   if (!existsSync(path)) throw new BuildError(`${path}: no such file`);
   const found = readFileSync(path, "utf8").match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
   if (found === null) throw new BuildError(`${path} holds no PEM certificate`);
   return found.map((pem) => new X509Certificate(pem));
 }
 
-export function getSigning({ key, certificate, keyring, isRelease, folder }: SigningOptions): Signing {
+export function getSigning({ key, certificate, keyring, isRelease, folder: directory }: SigningOptions): Signing {
   if ((key === undefined) !== (certificate === undefined)) {
     throw new BuildError("--signing-key and --signing-cert go together");
   }
-  const given = key === undefined || certificate === undefined ? undefined : { key, certificate };
-  const signer = given ?? (isRelease ? undefined : developmentSigner(folder));
-  const trusted = [signer?.certificate, keyring].flatMap((path) => (path === undefined ? [] : certificatesIn(path)));
-  if (isRelease && trusted.some(({ subject }) => subject === DEVELOPMENT)) {
+  const explicitSigner = key === undefined || certificate === undefined ? undefined : { key, certificate };
+  const signer = explicitSigner ?? (isRelease ? undefined : developmentSigner(directory));
+  const trusted = [signer?.certificate, keyring].flatMap((path) => (path === undefined ? [] : readCertificates(path)));
+  if (isRelease && trusted.some(({ subject }) => subject === DEVELOPMENT_SUBJECT)) {
     throw new BuildError("a release does not trust the key of a development build: sign it with one of its own");
   }
   return { ...(signer && { signer }), keyring: trusted.map((each) => each.toString()).join("") };

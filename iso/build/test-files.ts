@@ -1,6 +1,12 @@
-/** What `--dev-shell` adds to an image: the shell, and what spares an emulator work (docs/testing.md). */
+/**
+ * The files that `--dev-shell` adds to an image: a root shell, and settings that reduce the load on an emulator
+ * (docs/testing.md).
+ */
 
-/** As sandbox/qemu/shell.ts speaks: one line in, evaluated, its output back; no prompt, no echo, no limit. */
+/**
+ * This shell speaks the protocol of sandbox/qemu/shell.ts: it evaluates each input line and returns the output, with no
+ * prompt, echo or length limit.
+ */
 const DEV_SHELL_UNIT = `[Unit]
 Description=Root shell on the second serial port (development image)
 ConditionPathExists=/dev/ttyS1
@@ -15,12 +21,13 @@ Restart=always
 RestartSec=1
 `;
 
-/** By path below /usr/lib/systemd. */
+/** The files that `--dev-shell` adds, keyed by their path below /usr/lib/systemd. */
 export const TEST_FILES: Readonly<Record<string, string>> = {
   "system/corium-dev-shell.service": DEV_SHELL_UNIT,
-  // An emulator must translate whatever Bun compiles, so interpreting is quicker there. `useJIT=0` would take FFI along.
+  // An emulator must translate all the code that Bun's JIT compiles, so interpreting is faster there. `useJIT=0` would
+  // also disable FFI.
   "system.conf.d/60-tests.conf": "[Manager]\nDefaultEnvironment=BUN_JSC_useBaselineJIT=0\n",
-  // No console is painted for a machine without a graphics card.
+  // Skip drawing the console on a machine without a graphics card.
   "system/corium-console@tty1.service.d/60-tests.conf":
     "[Unit]\nConditionPathExistsGlob=/sys/bus/pci/devices/*/boot_vga\n",
 };

@@ -1,4 +1,4 @@
-/** Starts, stops and reads checks of arrays. Reading goes through sysfs alone: `mdadm --detail` would wake the disks. */
+/** Starts, stops and monitors array checks. It reads only sysfs, because `mdadm --detail` would wake the disks. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -7,24 +7,25 @@ import { mdUuid } from "../argv.ts";
 import type { SyncFacts } from "./progress.ts";
 import { writeKernelValue } from "../../lib/files/write.ts";
 
-/** A check makes a `read-auto` array writable by itself. */
-const WRITABLE = new Set(["clean", "active", "active-idle", "write-pending", "read-auto"]);
+/** `read-auto` counts as writable, because a check switches the array to read-write by itself. */
+const WRITABLE_STATES = new Set(["clean", "active", "active-idle", "write-pending", "read-auto"]);
 
 export async function readSyncFacts(host: Host): Promise<readonly SyncFacts[]> {
   const names = await host.files.list("/sys/block");
   const devices = (names.ok ? names.value : []).filter((name) => name.startsWith("md"));
-  return (await Promise.all(devices.map((device) => readOne(host, device)))).flatMap((facts) => facts ?? []);
+  return (await Promise.all(devices.map((device) => readSyncState(host, device)))).flatMap((facts) => facts ?? []);
 }
 
-async function readOne(host: Host, device: string): Promise<SyncFacts | undefined> {
-  const folder = `/sys/block/${device}/md`;
+async function readSyncState(host: Host, device: string): Promise<SyncFacts | undefined> {
+  const directory = `/sys/block/${device}/md`;
   const read = async (name: string): Promise<string> => {
-    const text = await host.files.readText(`${folder}/${name}`);
+    const text = await host.files.readText(`${directory}/${name}`);
     return text.ok ? text.value.trim() : "";
   };
-  // Read first: once it says `idle`, the counters are final. RAID 0 and inactive arrays have no such file.
+  // Read the action first, because once it is `idle` the counters are final. RAID 0 and inactive arrays do not have
+  // this file.
   const action = await read("sync_action");
-  const entries = await host.files.list(folder);
+  const entries = await host.files.list(directory);
   if (action === "" || !entries.ok) return undefined;
   const members = entries.value.filter((name) => name.startsWith("dev-"));
   let [corrected, unreadable] = [0, 0];
@@ -43,7 +44,7 @@ async function readOne(host: Host, device: string): Promise<SyncFacts | undefine
     isWhole:
       (await read("degraded")) === "0" &&
       (await read("resync_start")) === "none" &&
-      WRITABLE.has(await read("array_state")),
+      WRITABLE_STATES.has(await read("array_state")),
     members,
     ...(completed === undefined ? {} : { completed: Number(completed) }),
     stoppedAt: Number(await read("sync_min")),
@@ -53,16 +54,24 @@ async function readOne(host: Host, device: string): Promise<SyncFacts | undefine
   };
 }
 
-/** Never `repair`: md can't know which copy is right, and would overwrite the other one. */
+/**
+ * Starts a `check` at the given sector. It never uses `repair`, because md cannot know which copy is correct and might
+ * overwrite the good one.
+ */
 export async function startCheck(host: Host, device: string, position: number): Promise<Result<void, AppError>> {
-  const placed = await set(host, device, "sync_min", String(position));
-  return placed.ok ? set(host, device, "sync_action", "check") : placed;
+  const placed = await writeMdAttribute(host, device, "sync_min", String(position));
+  return placed.ok ? writeMdAttribute(host, device, "sync_action", "check") : placed;
 }
 
 export const stopCheck = (host: Host, device: string): Promise<Result<void, AppError>> =>
-  set(host, device, "sync_action", "idle");
+  writeMdAttribute(host, device, "sync_action", "idle");
 
-async function set(host: Host, device: string, name: string, value: string): Promise<Result<void, AppError>> {
+async function writeMdAttribute(
+  host: Host,
+  device: string,
+  name: string,
+  value: string,
+): Promise<Result<void, AppError>> {
   const written = await writeKernelValue(host, `/sys/block/${device}/md/${name}`, `${value}\n`);
   if (written.ok) return written;
   return fail("md", `${device} did not take '${value}' as its ${name}: ${written.error}`);

@@ -1,61 +1,68 @@
-/** How far a scrub has come, from what the kernel shows of an array (Documentation/admin-guide/md.rst). Pure. */
+/**
+ * Tracks the progress of a scrub from the array's sysfs attributes (Documentation/admin-guide/md.rst). The code is
+ * pure.
+ */
 
-/** One running md device with redundancy. Counts and positions are in sectors of 512 bytes. */
+/** The sync state of a running, redundant md device. Counts and positions are in 512-byte sectors. */
 export interface SyncFacts {
-  /** `md127`. */
+  /** The kernel name, for example `md127`. */
   readonly device: string;
   readonly uuid: string;
   readonly level: string;
   /** `idle`, `check`, `recover`, `resync`, … */
   readonly action: string;
   readonly lastAction: string;
-  /** Writable, with all its members, and no resync is owed. */
+  /** True if the array is writable, has all its members and has no pending resync. */
   readonly isWhole: boolean;
   readonly members: readonly string[];
   /** The checkpoint of the running action. */
   readonly completed?: number;
-  /** `sync_min`: where an interrupted check stopped; 0 after one that reached the end. */
+  /** The value of `sync_min`: the sector where an interrupted check stopped, or 0 after a complete check. */
   readonly stoppedAt: number;
-  /** Counted anew by each action. */
+  /** The mismatch count, which the kernel resets at the start of each action. */
   readonly mismatches: number;
-  /** Read errors that md repaired, over the life of the members. */
+  /** The number of read errors that md has repaired over the members' lifetime. */
   readonly corrected: number;
-  /** The members' bad-block lists. */
+  /** The total number of sectors in the members' bad-block lists. */
   readonly unreadable: number;
 }
 
-/** A scrub that has begun. It outlives the process and the boot. */
+/** The progress of a started scrub. It survives process restarts and reboots. */
 export interface ScrubRun {
-  /** Index of the md device in turn: the mirrored system has six. */
+  /** The index of the md device being checked. A mirrored system has six. */
   readonly part: number;
   readonly position: number;
-  /** Found before `position`, in earlier parts too. */
+  /** The mismatches found before `position`, including those on earlier md devices. */
   readonly mismatches: number;
-  /** The check that the kernel was asked for; absent while the scrub waits. */
+  /** The kernel check that is in progress. It is absent while the scrub is paused. */
   readonly check?: { readonly setting: string; readonly mismatchesBefore: number };
 }
 
 export const NEW_RUN: ScrubRun = { part: 0, position: 0, mismatches: 0 };
 
-/** In another boot, or with other members, the kernel's counters are not those of our check. */
-const settingOf = (bootId: string, { members }: SyncFacts): string => [bootId, ...members].join(" ");
+/** Identifies the boot and the member set. If either changes, the kernel's counters no longer belong to our check. */
+const checkContextKey = (bootId: string, { members }: SyncFacts): string => [bootId, ...members].join(" ");
 
-export const started = (run: ScrubRun, facts: SyncFacts, bootId: string): ScrubRun => ({
+export const started = (run: ScrubRun, syncState: SyncFacts, bootId: string): ScrubRun => ({
   ...run,
-  check: { setting: settingOf(bootId, facts), mismatchesBefore: run.mismatches },
+  check: { setting: checkContextKey(bootId, syncState), mismatchesBefore: run.mismatches },
 });
 
 export const paused = ({ part, position, mismatches }: ScrubRun): ScrubRun => ({ part, position, mismatches });
 
-/** The kernel says `idle` after a finished check and after an interrupted one: only the first moves on to the next part. */
-export function advance(run: ScrubRun, facts: SyncFacts | undefined, bootId: string): ScrubRun {
+/**
+ * Updates a scrub's progress from the kernel's state. The kernel reports `idle` after both a finished and an
+ * interrupted check, but only a finished one moves on to the next md device.
+ */
+export function advance(run: ScrubRun, syncState: SyncFacts | undefined, bootId: string): ScrubRun {
   if (run.check === undefined) return run;
-  if (facts === undefined || !facts.isWhole || settingOf(bootId, facts) !== run.check.setting) return paused(run);
-  const mismatches = run.check.mismatchesBefore + facts.mismatches;
-  if (facts.action === "check") {
-    const position = facts.completed ?? 0;
+  if (syncState === undefined || !syncState.isWhole || checkContextKey(bootId, syncState) !== run.check.setting)
+    return paused(run);
+  const mismatches = run.check.mismatchesBefore + syncState.mismatches;
+  if (syncState.action === "check") {
+    const position = syncState.completed ?? 0;
     return position > run.position ? { ...run, position, mismatches } : run;
   }
-  if (facts.action !== "idle" || facts.lastAction !== "check" || facts.stoppedAt > 0) return paused(run);
+  if (syncState.action !== "idle" || syncState.lastAction !== "check" || syncState.stoppedAt > 0) return paused(run);
   return { part: run.part + 1, position: 0, mismatches };
 }

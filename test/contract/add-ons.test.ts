@@ -1,5 +1,8 @@
 // budget: 420 s
-/** Add-ons over a k0s that runs: applies that put one right, and what k0s does not get out of by itself. */
+/**
+ * Tests add-ons against a running k0s: applies that repair an add-on, and states that k0s cannot recover from by
+ * itself.
+ */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
 import { serveApply } from "../../apply/service/serve.ts";
@@ -16,7 +19,7 @@ import { until } from "../../sandbox/until.ts";
 import { type ContractNode, openNode } from "./node.ts";
 import { openProgram, type Program } from "./program.ts";
 
-// Starts of k0s, beside whatever else this machine does.
+// The tests start k0s, possibly on a loaded machine.
 setDefaultTimeout(240_000);
 
 let k0s: Program;
@@ -27,22 +30,25 @@ const NEEDS = ["the stand-in"];
 const web = (version: string, more: object = {}): object => ({
   addons: [{ name: "web", chart: "oci://r.example.com/web", version, ...more }],
 });
-const text = (more: object = {}, spec: object = {}): string =>
+const documentWith = (more: object = {}, spec: object = {}): string =>
   stringify({ role: "single", node: { name: "n1" }, k0s: { patch: { spec: { api: ports, ...spec } } }, ...more });
 const setFault = (name: string, content: string): void => k0s.write(`/etc/k0s/sim-faults/${name}`, `${content}\n`);
 
-async function begin(document: string): Promise<void> {
+async function startNode(document: string): Promise<void> {
   node = await openNode(k0s, document, ["--single", "--ignore-pre-flight-checks"]);
   await until("k0s answers", async () => (await readCharts(node.host)).ok);
 }
 
-async function state(): Promise<ChartState | undefined> {
+async function readWebChart(): Promise<ChartState | undefined> {
   const charts = await readCharts(node.host);
   return charts.ok ? charts.value.get("web") : undefined;
 }
 
-/** An apply by a clock that is ten times as fast: what keeps failing is waited for a minute. */
-function hurried(document: string): Promise<ApplyOutcome> {
+/**
+ * Applies a document with a clock that runs ten times faster, because an apply waits a minute for an add-on that keeps
+ * failing.
+ */
+function applyWithFastClock(document: string): Promise<ApplyOutcome> {
   const { clock } = node.host;
   const host = { ...node.host, clock: { ...clock, monotonicMs: () => clock.monotonicMs() * 10 } };
   const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
@@ -59,69 +65,74 @@ afterEach(async () => {
 });
 
 testNeeding(NEEDS, "an add-on is removed, and may then leave the document", async () => {
-  await begin(text(web("0.1.0")));
-  await until("the release", async () => (await state())?.released !== undefined);
+  await startNode(documentWith(web("0.1.0")));
+  await until("the release", async () => (await readWebChart())?.released !== undefined);
   const planned = await planRemoval(node.host, "web");
   if (!planned.ok) throw new Error(planned.error.message);
-  const begun = beginRemoval(node.dependencies, planned.value, { kind: "local" });
-  if (begun.kind === "begun") await begun.ended;
-  expect(node.dependencies.state.operations.get(begun.operation)).toMatchObject({ phase: "succeeded" });
-  expect(await node.apply(text())).toMatchObject({ answer: { status: "reconciled" } });
+  const removal = beginRemoval(node.dependencies, planned.value, { kind: "local" });
+  if (removal.kind === "begun") await removal.ended;
+  expect(node.dependencies.state.operations.get(removal.operation)).toMatchObject({ phase: "succeeded" });
+  expect(await node.apply(documentWith())).toMatchObject({ answer: { status: "reconciled" } });
 });
 
-describe("an apply ends well", () => {
-  testNeeding(NEEDS, "when it puts an add-on right that was not ready in time", async () => {
+describe("an apply succeeds", () => {
+  testNeeding(NEEDS, "when it repairs an add-on that did not become ready in time", async () => {
     setFault("chart-fails", "web@0.1.0");
-    await begin(text(web("0.1.0")));
-    await until("the failure", async () => (await state())?.error.includes("original install error") === true);
-    expect(await node.apply(text(web("0.2.0")))).toMatchObject({ answer: { status: "reconciled" } });
-    expect(await state()).toMatchObject({ error: "", revision: 1, released: { version: "0.2.0" } });
+    await startNode(documentWith(web("0.1.0")));
+    await until("the failure", async () => (await readWebChart())?.error.includes("original install error") === true);
+    expect(await node.apply(documentWith(web("0.2.0")))).toMatchObject({ answer: { status: "reconciled" } });
+    expect(await readWebChart()).toMatchObject({ error: "", revision: 1, released: { version: "0.2.0" } });
   });
 
-  testNeeding(NEEDS, "when it pins the version that runs, or goes back to it after a failed upgrade", async () => {
+  testNeeding(NEEDS, "when it pins the running version, or returns to it after a failed upgrade", async () => {
     setFault("chart-fails", "web@1.3.0");
-    await begin(text(web("~1.2.0")));
-    await until("the release", async () => (await state())?.released !== undefined);
-    const runs = (await state())?.released?.version ?? "";
-    expect(await node.apply(text(web(runs)))).toMatchObject({ answer: { status: "reconciled" } });
-    expect(await hurried(text(web("1.3.0")))).toMatchObject({ status: 409, body: { reason: "chart-failed" } });
-    expect(await node.apply(text(web(runs)))).toMatchObject({ answer: { status: "reconciled" } });
-    expect(await state()).toMatchObject({ error: "", released: { version: runs } });
+    await startNode(documentWith(web("~1.2.0")));
+    await until("the release", async () => (await readWebChart())?.released !== undefined);
+    const runningVersion = (await readWebChart())?.released?.version ?? "";
+    expect(await node.apply(documentWith(web(runningVersion)))).toMatchObject({ answer: { status: "reconciled" } });
+    expect(await applyWithFastClock(documentWith(web("1.3.0")))).toMatchObject({
+      status: 409,
+      body: { reason: "chart-failed" },
+    });
+    expect(await node.apply(documentWith(web(runningVersion)))).toMatchObject({ answer: { status: "reconciled" } });
+    expect(await readWebChart()).toMatchObject({ error: "", released: { version: runningVersion } });
   });
 });
 
-testNeeding(
-  NEEDS,
-  "an add-on was released although its repository was never asked, and lacked that version",
-  async () => {
-    const charts = await serveCharts();
-    const from = { chart: "site/hello", repository: { name: "site", url: `http://127.0.0.1:${charts.port}` } };
-    try {
-      await begin(text());
-      expect(await node.apply(text(web("1.2.3", from)))).toMatchObject({ answer: { status: "reconciled" } });
-      expect([...new Set(charts.requests)]).toEqual(["GET /index.yaml", "GET /hello.tgz"]);
-      expect(await hurried(text(web("9.9.9", from)))).toMatchObject({ status: 409, body: { reason: "chart-failed" } });
-      expect(await state()).toMatchObject({ error: expect.stringContaining("9.9.9"), released: { version: "1.2.3" } });
-    } finally {
-      charts.stop();
-    }
-  },
-);
+testNeeding(NEEDS, "an add-on is fetched from its repository, and fails if the version is not there", async () => {
+  const charts = await serveCharts();
+  const from = { chart: "site/hello", repository: { name: "site", url: `http://127.0.0.1:${charts.port}` } };
+  try {
+    await startNode(documentWith());
+    expect(await node.apply(documentWith(web("1.2.3", from)))).toMatchObject({ answer: { status: "reconciled" } });
+    expect([...new Set(charts.requests)]).toEqual(["GET /index.yaml", "GET /hello.tgz"]);
+    expect(await applyWithFastClock(documentWith(web("9.9.9", from)))).toMatchObject({
+      status: 409,
+      body: { reason: "chart-failed" },
+    });
+    expect(await readWebChart()).toMatchObject({
+      error: expect.stringContaining("9.9.9"),
+      released: { version: "1.2.3" },
+    });
+  } finally {
+    charts.stop();
+  }
+});
 
-testNeeding(NEEDS, "a chart that k0s reads as a number is named by the apply that brought it", async () => {
-  await begin(text(web("1.2.3")));
-  await until("the release", async () => (await state())?.released !== undefined);
+testNeeding(NEEDS, "an apply names the chart whose version k0s parses as a number", async () => {
+  await startNode(documentWith(web("1.2.3")));
+  await until("the release", async () => (await readWebChart())?.released !== undefined);
   const own = { name: "own", chartname: "oci://r.example.com/own", namespace: "default", version: "1.10" };
   const charts = [{ name: "web", chartname: "oci://r.example.com/web", namespace: "default", version: "1.2.4" }, own];
-  const refused = await node.apply(text(web("1.2.4"), { extensions: { helm: { charts } } }));
+  const refused = await node.apply(documentWith(web("1.2.4"), { extensions: { helm: { charts } } }));
   expect(refused).toMatchObject({ status: 409, body: { reason: "chart-failed" } });
   expect(JSON.stringify(refused)).toContain("k0s refuses add-on own");
 });
 
-testNeeding(NEEDS, "an add-on that never was installed can be deleted, and then leaves the document", async () => {
+testNeeding(NEEDS, "an add-on that never installed can be deleted and then removed from the document", async () => {
   setFault("chart-fails", "web");
-  await begin(text(web("0.1.0")));
-  await until("the failure", async () => (await state())?.error !== "");
+  await startNode(documentWith(web("0.1.0")));
+  await until("the failure", async () => (await readWebChart())?.error !== "");
   const deleted = ["kubectl", "delete", "chart", "-n", "kube-system", "k0s-addon-chart-web", "--wait=false"];
   expect((await k0s.run(deleted)).exitCode).toBe(0);
   const watcher = addonWatcher({
@@ -134,14 +145,14 @@ testNeeding(NEEDS, "an add-on that never was installed can be deleted, and then 
     },
   });
   await watcher.round();
-  await until("it is gone", async () => (await state()) === undefined);
-  expect(await node.apply(text())).toMatchObject({ answer: { status: "reconciled" } });
+  await until("it is gone", async () => (await readWebChart()) === undefined);
+  expect(await node.apply(documentWith())).toMatchObject({ answer: { status: "reconciled" } });
 });
 
-testNeeding(NEEDS, "an upgrade that a power cut ended does not hold up the next one", async () => {
+testNeeding(NEEDS, "an upgrade interrupted by a power loss does not block the next one", async () => {
   setFault("chart-hangs", "web@1.2.4");
-  await begin(text(web("1.2.3")));
-  await until("the release", async () => (await state())?.released !== undefined);
+  await startNode(documentWith(web("1.2.3")));
+  await until("the release", async () => (await readWebChart())?.released !== undefined);
   k0s.write("/etc/k0s/k0s.yaml", (await Bun.file(k0s.host("/etc/k0s/k0s.yaml")).text()).replaceAll("1.2.3", "1.2.4"));
   await node.host.systemd.restart("k0scontroller.service");
   await until("the upgrade", async () => {
@@ -151,7 +162,7 @@ testNeeding(NEEDS, "an upgrade that a power cut ended does not hold up the next 
   const unit = await node.host.systemd.status("k0scontroller.service");
   if (unit.ok) process.kill(unit.value.mainPid, "SIGKILL");
   await node.host.systemd.restart("k0scontroller.service");
-  await until("k0s is held up", async () => (await state())?.error.includes("another operation") === true);
-  expect(await node.apply(text(web("1.2.5")))).toMatchObject({ answer: { status: "reconciled" } });
-  expect(await state()).toMatchObject({ error: "", released: { version: "1.2.5" } });
+  await until("k0s is held up", async () => (await readWebChart())?.error.includes("another operation") === true);
+  expect(await node.apply(documentWith(web("1.2.5")))).toMatchObject({ answer: { status: "reconciled" } });
+  expect(await readWebChart()).toMatchObject({ error: "", released: { version: "1.2.5" } });
 });

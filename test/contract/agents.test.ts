@@ -1,5 +1,8 @@
 // budget: 300 s
-/** Three controllers and a worker: through which of them logs, exec and webhooks work is up to the configuration. */
+/**
+ * Tests three controllers and a worker. The configuration determines through which controllers logs, exec and webhooks
+ * work.
+ */
 import { afterEach, describe, expect } from "bun:test";
 import { stringify } from "yaml";
 import { parseDocument } from "../../config/load.ts";
@@ -34,14 +37,19 @@ const POD = {
   spec: { nodeName: "w1", containers: [{ name: "web", image: "web" }] },
 };
 
-interface Site {
+interface TestCluster {
   readonly all: readonly Controller[];
   readonly shared: string;
   logs(through: Controller, server?: string): Promise<Ran>;
 }
 
-/** `network` and `api`: of k0s.yaml, by the address that all controllers share; the first one holds it. */
-async function site(spec: (shared: string) => { readonly api?: object; readonly network?: object }): Promise<Site> {
+/**
+ * Starts three controllers and a worker. `spec` maps the virtual IP to the `network` and `api` sections of k0s.yaml.
+ * The first controller holds the virtual IP.
+ */
+async function startCluster(
+  spec: (shared: string) => { readonly api?: object; readonly network?: object },
+): Promise<TestCluster> {
   const shared = controllers.shared();
   const all: Controller[] = [];
   for (const index of [1, 2, 3]) all.push(await controllers.open(index, spec(shared)));
@@ -57,10 +65,10 @@ async function site(spec: (shared: string) => { readonly api?: object; readonly 
   worker.k0s.start(["worker", "--ignore-pre-flight-checks", "--token-file", "/etc/k0s/token", kubelet]);
   first.k0s.write("/objects.yaml", [WEBHOOK, POD].map((object) => stringify(object)).join("---\n"));
   await until("the pod", async () => {
-    const ran = await first.kubectl("apply", "-f", first.k0s.host("/objects.yaml"));
-    return ran.exitCode === 0;
+    const result = await first.kubectl("apply", "-f", first.k0s.host("/objects.yaml"));
+    return result.exitCode === 0;
   });
-  // A follower of the stand-in answers for logs from its own copy, which comes a moment later.
+  // A follower in the simulator serves logs from its own copy of the data, which lags slightly.
   for (const each of all)
     await until("its copy of the pod", async () => !(await each.kubectl("logs", "web")).stderr.includes("NotFound"));
   return {
@@ -70,13 +78,13 @@ async function site(spec: (shared: string) => { readonly api?: object; readonly 
   };
 }
 
-const works = async (here: Site): Promise<readonly boolean[]> =>
-  await Promise.all(here.all.map(async (each) => (await here.logs(each)).exitCode === 0));
-const untilWorks = (which: Site, wanted: readonly boolean[]): Promise<unknown> =>
-  until(`logs through ${wanted.join()}`, async () => Bun.deepEquals(await works(which), wanted));
+const checkLogsWork = async (cluster: TestCluster): Promise<readonly boolean[]> =>
+  await Promise.all(cluster.all.map(async (each) => (await cluster.logs(each)).exitCode === 0));
+const waitForLogs = (cluster: TestCluster, wanted: readonly boolean[]): Promise<unknown> =>
+  until(`logs through ${wanted.join()}`, async () => Bun.deepEquals(await checkLogsWork(cluster), wanted));
 
-/** Both kinds of call beside logs. */
-async function others(controller: Controller): Promise<readonly Ran[]> {
+/** Makes the two other calls that need an agent: an exec, and an apply that triggers the webhook. */
+async function runExecAndWebhook(controller: Controller): Promise<readonly Ran[]> {
   controller.k0s.write("/map.yaml", stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "m" } }));
   return [
     await controller.kubectl("exec", "web", "--", "date"),
@@ -93,26 +101,26 @@ const balancing = (shared: string): object => ({
 describe("logs, exec and webhooks with three controllers", () => {
   testNeeding(
     NEEDS,
-    "with an external address work only through the controller that has it",
+    "with an external address, work only through the controller that holds it",
     async () => {
-      const here = await site((shared) => ({
+      const cluster = await startCluster((shared) => ({
         api: { externalAddress: shared },
         network: { controlPlaneLoadBalancing: balancing(shared) },
       }));
-      await untilWorks(here, [true, false, false]);
-      const [first, second] = here.all;
+      await waitForLogs(cluster, [true, false, false]);
+      const [first, second] = cluster.all;
       if (first === undefined || second === undefined) throw new Error("there are three");
-      expect((await here.logs(second)).stderr).toMatch(
+      expect((await cluster.logs(second)).stderr).toMatch(
         /^Error from server: Get "https:\/\/[^"]+:10250\/containerLogs\/default\/web\/web": No agent available\n$/,
       );
-      expect((await others(first)).map(({ exitCode }) => exitCode)).toEqual([0, 0]);
-      for (const ran of await others(second)) {
-        expect(ran.exitCode).toBe(1);
-        expect(ran.stderr).toEndWith(NO_AGENT);
+      expect((await runExecAndWebhook(first)).map(({ exitCode }) => exitCode)).toEqual([0, 0]);
+      for (const result of await runExecAndWebhook(second)) {
+        expect(result.exitCode).toBe(1);
+        expect(result.stderr).toEndWith(NO_AGENT);
       }
       const through = [];
       for (let time = 0; time < 6; time += 1)
-        through.push((await here.logs(first, `https://${here.shared}:6443`)).exitCode);
+        through.push((await cluster.logs(first, `https://${cluster.shared}:6443`)).exitCode);
       expect(through.filter((exitCode) => exitCode === 0)).toHaveLength(2);
     },
     150_000,
@@ -120,19 +128,20 @@ describe("logs, exec and webhooks with three controllers", () => {
 
   testNeeding(
     NEEDS,
-    "with what is rendered for a shared address work through each, and through that address",
+    "with the config rendered for a virtual IP, work through every controller and the virtual IP",
     async () => {
       const rendered = (shared: string): { readonly api: object; readonly network: object } => {
         const { spec } = renderedConfig(shared);
         const { address: _address, ...api } = spec.api;
         return { api, network: spec.network };
       };
-      const here = await site(rendered);
-      await untilWorks(here, [true, true, true]);
-      for (const each of here.all) expect((await others(each)).map(({ exitCode }) => exitCode)).toEqual([0, 0]);
+      const cluster = await startCluster(rendered);
+      await waitForLogs(cluster, [true, true, true]);
+      for (const each of cluster.all)
+        expect((await runExecAndWebhook(each)).map(({ exitCode }) => exitCode)).toEqual([0, 0]);
       for (let time = 0; time < 6; time += 1) {
-        const [first] = here.all;
-        if (first !== undefined) expect((await here.logs(first, `https://${here.shared}:6443`)).exitCode).toBe(0);
+        const [first] = cluster.all;
+        if (first !== undefined) expect((await cluster.logs(first, `https://${cluster.shared}:6443`)).exitCode).toBe(0);
       }
     },
     150_000,
@@ -143,7 +152,7 @@ interface Rendered {
   readonly spec: { readonly api: { readonly address?: string }; readonly network: object };
 }
 
-/** A document takes none of the loopback. */
+/** A document does not accept a loopback address, so this placeholder is used instead. */
 const SOME_ADDRESS = "192.0.2.100";
 
 function renderedConfig(shared: string): Rendered {

@@ -1,7 +1,8 @@
 // budget: 240 s
 /**
- * A backup of a node over the k0s under test, with real files, tar and database. This process is systemd, and runs the command
- * line of the image's unit. It makes no mounts: that the unit sees no image bundles only a virtual machine shows.
+ * Backs up a node that runs the k0s under test, with real files, tar and database. This process plays systemd and runs
+ * the command line of the image's unit. It mounts nothing, so only a VM test can show that the unit sees no image
+ * bundles.
  */
 import { Database } from "bun:sqlite";
 import { expect } from "bun:test";
@@ -30,7 +31,7 @@ const DISKS = JSON.stringify({ filesystems: [{ target: "/var", size: 1e10, avail
 const ADDRESS = `127.31.${process.pid % 250}.1`;
 const PATCH = `{spec: {api: {address: ${ADDRESS}, onlyBindToAddress: true}, storage: {etcd: {peerAddress: ${ADDRESS}}}}}`;
 
-/** The admin's kubeconfig says localhost, where another test's k0s may listen. */
+/** The admin kubeconfig points to localhost, where another test's k0s may be listening. */
 const atOwnAddress = (k0s: Program): Program => ({
   ...k0s,
   run: (argv, options) =>
@@ -68,12 +69,12 @@ for (const [role, datastore] of [
 ] as const) {
   testNeeding(
     ["the stand-in", "systemd-analyze"],
-    `the timer's backup of a ${role} holds what k0s restores, and a database that opens`,
+    `the timer's backup of a ${role} contains an archive that k0s can restore and a readable database`,
     async () => {
       const { key, recipient } = await operatorKey();
       const backup = `{enabled: true, recipients: [${recipient}], path: /var/b, schedule: "03:00 Asia/Tokyo"}`;
       const k0s = atOwnAddress(await openProgram());
-      // Without a kubelet, which would look for its API at localhost.
+      // Run without a kubelet, which would look for the API server on localhost.
       const node = await openNode(
         k0s,
         `role: ${role}\nnode: {name: n1}\nk0s: {patch: ${PATCH}}\nbackup: ${backup}\n`,
@@ -88,8 +89,8 @@ for (const [role, datastore] of [
           openBucket: realBucket,
         };
         expect(await runScheduled(ports, AbortSignal.timeout(90_000))).toEqual(ok(undefined));
-        const standing = await standingReader(ports)(documentReader(node.state)()?.document);
-        expect(standing?.due).toEndWith("T18:00:00Z");
+        const backupStatus = await standingReader(ports)(documentReader(node.state)()?.document);
+        expect(backupStatus?.due).toEndWith("T18:00:00Z");
 
         const name = k0s.host(`/var/b/${readRecord(node.state).good?.name}`);
         const opened = await openSample({ name, bytes: readFileSync(name) }, key);

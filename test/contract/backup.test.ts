@@ -1,5 +1,5 @@
 // budget: 300 s
-/** `k0s backup` and `k0s restore` by themselves: what they do, and the harm that they were seen to do. */
+/** Tests `k0s backup` and `k0s restore` on their own, including the damage that they have been seen to cause. */
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
@@ -14,13 +14,13 @@ afterEach(() => controllers.dispose());
 const ARCHIVE = "/var/lib/saved.tar.gz";
 
 async function backUp(k0s: Program): Promise<Buffer> {
-  const folder = k0s.host("/var/lib/backups");
-  mkdirSync(folder, { recursive: true });
+  const directory = k0s.host("/var/lib/backups");
+  mkdirSync(directory, { recursive: true });
   expect((await k0s.run(["backup", "--save-path", "/var/lib/backups"])).exitCode).toBe(0);
-  const [name = ""] = readdirSync(folder);
+  const [name = ""] = readdirSync(directory);
   expect(name).toMatch(/^k0s_backup_[\d-]{10}T\d\d_\d\d_\d\d_000Z\.tar\.gz$/);
-  expect(statSync(`${folder}/${name}`).mode & 0o777).toBe(0o644);
-  return readFileSync(`${folder}/${name}`);
+  expect(statSync(`${directory}/${name}`).mode & 0o777).toBe(0o644);
+  return readFileSync(`${directory}/${name}`);
 }
 
 function restore(k0s: Program, archive: Buffer): ReturnType<Program["run"]> {
@@ -29,18 +29,18 @@ function restore(k0s: Program, archive: Buffer): ReturnType<Program["run"]> {
   return k0s.run(["restore", ARCHIVE, "--config-out", "/var/lib/restored.yaml"]);
 }
 
-async function addNamespace(of: Controller, name: string): Promise<void> {
-  const { k0s } = of;
+async function addNamespace(controller: Controller, name: string): Promise<void> {
+  const { k0s } = controller;
   k0s.write("/var/lib/object.yaml", JSON.stringify({ apiVersion: "v1", kind: "Namespace", metadata: { name } }));
-  expect((await of.kubectl("apply", "-f", k0s.host("/var/lib/object.yaml"))).stderr).toBe("");
+  expect((await controller.kubectl("apply", "-f", k0s.host("/var/lib/object.yaml"))).stderr).toBe("");
 }
 
-const has = async (of: Controller, name: string): Promise<boolean> =>
-  (await of.kubectl("get", "namespace", name)).exitCode === 0;
+const hasNamespace = async (controller: Controller, name: string): Promise<boolean> =>
+  (await controller.kubectl("get", "namespace", name)).exitCode === 0;
 
 testNeeding(
   NEEDS,
-  "a backup has the image bundles in it, and a refused restore leaves the keys in the temporary folder",
+  "a backup includes the image bundles, and a refused restore leaves the keys in the temporary directory",
   async () => {
     const a = await controllers.open(1);
     expect((await a.k0s.run(["backup"])).stderr).toBe("Error: the save-path directory () does not exist\n");
@@ -65,7 +65,7 @@ testNeeding(
 
 testNeeding(
   NEEDS,
-  "restored at another address, etcd has the old one and nobody can join; the former controllers form the old cluster",
+  "after a restore at another address, etcd keeps the old address, joins fail, and the stale controllers re-form the old cluster",
   async () => {
     const [a, b, c, d, e] = await Promise.all([1, 2, 3, 4, 5].map((index) => controllers.open(index)));
     if (!a || !b || !c || !d || !e) throw new Error("five were opened");
@@ -77,21 +77,21 @@ testNeeding(
 
     expect((await restore(d.k0s, archive)).exitCode).toBe(0);
     await d.start();
-    expect([await has(d, "early"), await has(d, "late")]).toEqual([true, false]);
+    expect([await hasNamespace(d, "early"), await hasNamespace(d, "late")]).toEqual([true, false]);
     expect((await d.k0s.run(["etcd", "member-list"])).stdout).toBe(`{"members":{"c1":"https://${a.address}:2380"}}\n`);
     const joining = e.begin(await d.token());
     expect(await joining.exited).toBe(1);
     expect(await joining.log()).toContain("error validating peerURLs");
 
     await Promise.all([b.start(), c.start()]);
-    await until("the old cluster is back", () => has(b, "late"));
+    await until("the old cluster is back", () => hasNamespace(b, "late"));
   },
   180_000,
 );
 
 testNeeding(
   NEEDS,
-  "SQLite that is restored over its old log is destroyed, with exit status 0",
+  "restoring SQLite over its old log corrupts the database but exits with 0",
   async () => {
     const a = await controllers.open(1);
     const api = { address: a.address, onlyBindToAddress: true };
@@ -103,14 +103,14 @@ testNeeding(
     await running.stop();
 
     expect((await restore(a.k0s, archive)).exitCode).toBe(0);
-    const spoilt = a.begin();
-    await until("kine complains", async () => (await spoilt.log()).includes("database disk image is malformed"));
-    await spoilt.stop();
+    const corrupted = a.begin();
+    await until("kine complains", async () => (await corrupted.log()).includes("database disk image is malformed"));
+    await corrupted.stop();
 
     rmSync(a.k0s.host("/var/lib/k0s/db"), { recursive: true });
     expect((await restore(a.k0s, archive)).exitCode).toBe(0);
     await a.start();
-    expect([await has(a, "early"), await has(a, "late")]).toEqual([true, false]);
+    expect([await hasNamespace(a, "early"), await hasNamespace(a, "late")]).toEqual([true, false]);
   },
   90_000,
 );

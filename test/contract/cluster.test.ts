@@ -1,5 +1,7 @@
 // budget: 420 s
-/** Several controllers of the stand-in on the loopback: joining, one leader, its own charts, a lost majority. */
+/**
+ * Tests several simulated controllers on loopback: joining, leader election, the leader's charts and loss of quorum.
+ */
 import { afterEach, describe, expect } from "bun:test";
 import { parseLeader } from "../../k0s/cluster/parse.ts";
 import { testNeeding } from "../runner/needs.ts";
@@ -12,13 +14,13 @@ afterEach(() => controllers.dispose());
 const controller = (index: number, names: readonly string[] = []): Promise<Controller> =>
   controllers.open(index, { charts: names });
 
-const charts = async (of: Controller): Promise<string> =>
-  (await of.kubectl("get", "charts", "-n", "kube-system", "-o", "jsonpath={.items[*].metadata.name}")).stdout;
+const charts = async (controller: Controller): Promise<string> =>
+  (await controller.kubectl("get", "charts", "-n", "kube-system", "-o", "jsonpath={.items[*].metadata.name}")).stdout;
 
-/** Names by the leases: of all controllers, and of the one whose run holds the leader's too. */
-async function leases(of: Controller): Promise<{ readonly names: string; readonly leader?: string }> {
-  const { stdout, exitCode } = await of.kubectl("get", "leases", "-n", "kube-node-lease", "-o", "json");
-  // While a member comes there may be no leader for a moment.
+/** Reads the controllers' lease names, and the name of the controller that also holds the leader lease. */
+async function leases(controller: Controller): Promise<{ readonly names: string; readonly leader?: string }> {
+  const { stdout, exitCode } = await controller.kubectl("get", "leases", "-n", "kube-node-lease", "-o", "json");
+  // There may briefly be no leader while a member joins.
   if (exitCode !== 0) return { names: "" };
   const leader = parseLeader(stdout);
   const { items } = JSON.parse(stdout) as {
@@ -31,7 +33,7 @@ async function leases(of: Controller): Promise<{ readonly names: string; readonl
 describe("controllers", () => {
   testNeeding(
     ["the stand-in"],
-    "keep a lease each, and whoever leads holds the leader's with the same id",
+    "each hold a lease, and the leader holds the leader lease with the same ID",
     async () => {
       const [a, b] = [await controller(1), await controller(2)];
       await a.start();
@@ -51,17 +53,17 @@ describe("controllers", () => {
     async () => {
       const [a, b, c] = [await controller(1), await controller(2), await controller(3)];
       await a.start();
-      const given = await a.token();
-      await b.start(given);
+      const joinToken = await a.token();
+      await b.start(joinToken);
       await until("two members", async () => (await a.members()).length === 2);
-      await c.start(given);
+      await c.start(joinToken);
       await until("three members everywhere", async () => {
         const lists = await Promise.all([a, b, c].map((each) => each.members()));
         return lists.every((list) => list.join() === "c1,c2,c3");
       });
-      // Written on a follower, seen everywhere.
+      // An object written on a follower must be visible everywhere.
       c.k0s.write("/etc/k0s/ns.yaml", "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n");
-      // An election may be on while a member comes.
+      // An election may be in progress while a member joins.
       const file = c.k0s.host("/etc/k0s/ns.yaml");
       await until("the namespace", async () => (await c.kubectl("apply", "-f", file)).exitCode === 0);
       await until("everywhere", async () => {
@@ -76,7 +78,7 @@ describe("controllers", () => {
 
   testNeeding(
     ["the stand-in"],
-    "apply their own charts with pruning when they come to lead",
+    "apply their own charts and prune the others when they become leader",
     async () => {
       const [a, b, c] = [
         await controller(1, ["web"]),
@@ -84,16 +86,16 @@ describe("controllers", () => {
         await controller(3, ["web", "extra"]),
       ];
       const running = await a.start();
-      const given = await a.token();
-      await b.start(given);
-      await c.start(given);
+      const joinToken = await a.token();
+      await b.start(joinToken);
+      await c.start(joinToken);
       await until("the first leader's chart", async () => (await charts(b)) === "k0s-addon-chart-web");
       await running.stop();
       await until(
         "the next leader's charts",
         async () => (await charts(b)) === "k0s-addon-chart-extra k0s-addon-chart-web",
       );
-      // Back, it follows: what it would apply itself does not matter.
+      // The controller returns as a follower, so its own charts are not applied.
       await a.start();
       await Bun.sleep(2000);
       expect(await charts(a)).toBe("k0s-addon-chart-extra k0s-addon-chart-web");
@@ -103,50 +105,51 @@ describe("controllers", () => {
 
   testNeeding(
     ["the stand-in"],
-    "with the same charts keep a release whoever of them leads",
+    "keep a release across leader changes if they have the same charts",
     async () => {
       const all = [await controller(1, ["web"]), await controller(2, ["web"]), await controller(3, ["web"])] as const;
       const [a, b, c] = all;
       const runs = new Map<Controller, Running>();
       runs.set(a, await a.start());
-      const given = await a.token();
-      runs.set(b, await b.start(given));
-      runs.set(c, await c.start(given));
-      const uid = async (of: Controller): Promise<string> =>
-        (await of.kubectl("get", "charts", "-n", "kube-system", "-o", "jsonpath={.items[*].metadata.uid}")).stdout;
-      const leads = (wanted: (name: string) => boolean, asked: Controller): Promise<string> =>
+      const joinToken = await a.token();
+      runs.set(b, await b.start(joinToken));
+      runs.set(c, await c.start(joinToken));
+      const uid = async (controller: Controller): Promise<string> =>
+        (await controller.kubectl("get", "charts", "-n", "kube-system", "-o", "jsonpath={.items[*].metadata.uid}"))
+          .stdout;
+      const waitForLeader = (wanted: (name: string) => boolean, via: Controller): Promise<string> =>
         until("a leader", async () => {
-          const { stdout, exitCode } = await asked.kubectl("get", "leases", "-n", "kube-node-lease", "-o", "json");
+          const { stdout, exitCode } = await via.kubectl("get", "leases", "-n", "kube-node-lease", "-o", "json");
           const name = exitCode === 0 ? parseLeader(stdout) : undefined;
           return name !== undefined && wanted(name) ? name : undefined;
         });
-      const made = await until("the release", async () => (await uid(a)) || undefined);
+      const releaseUid = await until("the release", async () => (await uid(a)) || undefined);
       const nth = (name: string): Controller => all[Number(name.slice(1)) - 1] ?? a;
       const stop = async (which: Controller): Promise<void> => void (await runs.get(which)?.stop());
 
-      const one = nth(await leads(() => true, a));
+      const one = nth(await waitForLeader(() => true, a));
       const [x, y] = all.filter((each) => each !== one);
       await stop(one);
-      const two = nth(await leads((name) => nth(name) !== one, x ?? a));
-      expect(await uid(two)).toBe(made);
-      // Who was away while the second one wrote has older data than the third, which it needs for a majority: also when
-      // the second stops with its last write.
+      const two = nth(await waitForLeader((name) => nth(name) !== one, x ?? a));
+      expect(await uid(two)).toBe(releaseUid);
+      // The first controller is down while the second one writes, so its data is older than that of the third, which it
+      // needs for quorum. This holds even if the second stops right after its last write.
       const third = two === x ? (y ?? a) : (x ?? a);
       two.k0s.write("/etc/k0s/ns.yaml", "apiVersion: v1\nkind: Namespace\nmetadata: {name: last}\n");
       expect((await two.kubectl("apply", "-f", two.k0s.host("/etc/k0s/ns.yaml"))).exitCode).toBe(0);
       await stop(two);
-      runs.set(one, await one.start(one === a ? undefined : given));
-      await leads((name) => nth(name) === third, third);
+      runs.set(one, await one.start(one === a ? undefined : joinToken));
+      await waitForLeader((name) => nth(name) === third, third);
       expect((await third.kubectl("get", "namespace", "last")).exitCode).toBe(0);
       await Bun.sleep(2000);
-      expect(await uid(third)).toBe(made);
+      expect(await uid(third)).toBe(releaseUid);
     },
     240_000,
   );
 
   testNeeding(
     ["the stand-in"],
-    "hold no election because one stands still for some seconds, as emulated machines do",
+    "hold no election when one pauses for a few seconds, as emulated machines do",
     async () => {
       const [a, b] = [await controller(1), await controller(2)];
       const leader = await a.start();
@@ -162,7 +165,7 @@ describe("controllers", () => {
 
   testNeeding(
     ["the stand-in"],
-    "without a majority are not ready and write nothing",
+    "are not ready and serve no requests without quorum",
     async () => {
       const [a, b] = [await controller(1), await controller(2)];
       await a.start();

@@ -1,4 +1,7 @@
-/** What k0s says and how it exits when it does not run; see test/contract/program.ts for a real one. */
+/**
+ * Tests the output and exit codes of k0s commands while k0s is not running. See test/contract/program.ts for using a
+ * real k0s.
+ */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { once } from "node:events";
 import { createServer } from "node:net";
@@ -6,7 +9,7 @@ import { join } from "node:path";
 import { testNeeding } from "../runner/needs.ts";
 import { isReal, openProgram } from "./program.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const k0s = await openProgram();
@@ -14,20 +17,20 @@ afterAll(() => k0s.dispose());
 
 describe("exit codes and texts", () => {
   test("version is one line, v<kubernetes>+k0s.<n>", async () => {
-    const ran = await k0s.run(["version"]);
-    expect(ran).toMatchObject({ exitCode: 0, stderr: "" });
-    expect(ran.stdout).toMatch(/^v\d+\.\d+\.\d+(?:-\w+(?:\.\d+)?)?\+k0s\.\d+(?:-sim)?\n$/);
+    const result = await k0s.run(["version"]);
+    expect(result).toMatchObject({ exitCode: 0, stderr: "" });
+    expect(result.stdout).toMatch(/^v\d+\.\d+\.\d+(?:-\w+(?:\.\d+)?)?\+k0s\.\d+(?:-sim)?\n$/);
   });
-  testNeeding(["the stand-in"], "the stand-in says in version and help that it is one", async () => {
+  testNeeding(["the stand-in"], "the simulator identifies itself in its version and help", async () => {
     expect((await k0s.run(["version"])).stdout).toContain("-sim");
     expect((await k0s.run([])).stdout).toContain("stand-in");
   });
   test.each([[["install"]], [["config"]], [["token"]], [["etcd"]], [["kubeconfig"]]])(
     "%p without a subcommand prints help and exits 0",
     async (argv) => {
-      const ran = await k0s.run(argv);
-      expect(ran.exitCode).toBe(0);
-      expect(ran.stdout).toContain("Usage:");
+      const result = await k0s.run(argv);
+      expect(result.exitCode).toBe(0);
+      expect(result.stdout).toContain("Usage:");
     },
   );
   test.each([
@@ -35,49 +38,49 @@ describe("exit codes and texts", () => {
     ["an unknown flag", ["status", "--frobnicate"], /^Error: unknown flag: --frobnicate/],
     ["a flag without its value", ["status", "--status-socket"], /^Error: flag needs an argument: --status-socket/],
   ])("%s is exit 1 with Error: on stderr and no usage", async (_name, argv, text) => {
-    const ran = await k0s.run(argv);
-    expect(ran).toMatchObject({ exitCode: 1, stdout: "" });
-    expect(ran.stderr).toMatch(text);
-    expect(ran.stderr).not.toContain("Usage:");
+    const result = await k0s.run(argv);
+    expect(result).toMatchObject({ exitCode: 1, stdout: "" });
+    expect(result.stderr).toMatch(text);
+    expect(result.stderr).not.toContain("Usage:");
   });
 });
 
 describe("status of a k0s that does not run", () => {
   const socket = join(k0s.directory, "none.sock");
   test.each([[[]], [["-o", "json"]], [["-o", "yaml"]]])("with %p: nothing on stdout, exit 1", async (more) => {
-    const ran = await k0s.run(["status", "--status-socket", "/tmp/none/s.sock", ...more]);
-    expect(ran).toMatchObject({ exitCode: 1, stdout: "" });
-    expect(ran.stderr).toBe(
+    const result = await k0s.run(["status", "--status-socket", "/tmp/none/s.sock", ...more]);
+    expect(result).toMatchObject({ exitCode: 1, stdout: "" });
+    expect(result.stderr).toBe(
       `Error: status: can't get "status" via "/tmp/none/s.sock": Get "http://localhost/status": dial unix /tmp/none/s.sock: connect: no such file or directory\n`,
     );
   });
   test("a stale socket is connection refused", async () => {
     const stale = k0s.host(socket);
     await Bun.write(join(stale, "../x"), "");
-    // Node unlinks a socket that it closes: a process that is killed leaves it.
+    // Node unlinks a socket when it closes it, so kill the process to leave a stale one.
     const script = `require("node:net").createServer().listen(${JSON.stringify(stale)}, () => process.kill(process.pid, "SIGKILL"))`;
     await Bun.spawn([process.execPath, "-e", script]).exited;
-    const ran = await k0s.run(["status", "--status-socket", socket]);
-    expect(ran.exitCode).toBe(1);
-    expect(ran.stderr).toEndWith(`dial unix ${socket}: connect: connection refused\n`);
+    const result = await k0s.run(["status", "--status-socket", socket]);
+    expect(result.exitCode).toBe(1);
+    expect(result.stderr).toEndWith(`dial unix ${socket}: connect: connection refused\n`);
   });
-  test("a socket that never answers is the caller's to give up on, and SIGTERM is not enough", async () => {
+  test("hangs on a socket that never responds, and ignores the first SIGTERM", async () => {
     const path = join(k0s.directory, "hang.sock");
     const server = createServer(() => undefined);
     await new Promise<void>((done) => {
       server.listen(k0s.host(path), () => done());
     });
     try {
-      const asking = k0s.start(["status", "--status-socket", path]);
+      const statusCommand = k0s.start(["status", "--status-socket", path]);
       await once(server, "connection");
-      expect(await Promise.race([asking.stop(), Bun.sleep(1000)])).toBeUndefined();
-      expect(await asking.stop()).not.toBe(0);
+      expect(await Promise.race([statusCommand.stop(), Bun.sleep(1000)])).toBeUndefined();
+      expect(await statusCommand.stop()).not.toBe(0);
     } finally {
       server.close();
     }
   });
 });
 
-test("tests of a real k0s are asked for by K0S", () => {
+test("the K0S variable selects a real k0s", () => {
   expect(isReal).toBe(process.env["K0S"] !== undefined);
 });

@@ -1,4 +1,4 @@
-/** How strict the decoder of a ClusterConfig is; see test/contract/program.ts for a real k0s. */
+/** Tests how strictly k0s decodes a ClusterConfig. See test/contract/program.ts for using a real k0s. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { parse } from "yaml";
 import { openProgram, type Ran } from "./program.ts";
@@ -12,21 +12,21 @@ const validate = (spec: string, more: readonly string[] = []): Promise<Ran> =>
 
 describe("config create", () => {
   test("prints the defaults, which are valid", async () => {
-    const ran = await k0s.run(["config", "create"]);
-    expect(ran.exitCode).toBe(0);
-    const config = parse(ran.stdout) as { readonly spec: Record<string, Record<string, unknown>> };
+    const result = await k0s.run(["config", "create"]);
+    expect(result.exitCode).toBe(0);
+    const config = parse(result.stdout) as { readonly spec: Record<string, Record<string, unknown>> };
     expect(config.spec).toMatchObject({
       api: { port: 6443, k0sApiPort: 9443 },
       network: { provider: "kuberouter", podCIDR: "10.244.0.0/16", serviceCIDR: "10.96.0.0/12" },
       storage: { type: "etcd" },
       telemetry: { enabled: false },
     });
-    const again = await k0s.run(["config", "validate", "-c", "-"], { stdin: ran.stdout });
+    const again = await k0s.run(["config", "validate", "-c", "-"], { stdin: result.stdout });
     expect(again).toEqual({ exitCode: 0, stdout: "", stderr: "" });
   });
 });
 
-describe("config validate accepts, without a word", () => {
+describe("config validate silently accepts", () => {
   test.each([
     ["nothing at all", "{}"],
     ["a misspelt key below spec.api: it is dropped", "{api: {extrnalAddress: x}}"],
@@ -38,21 +38,21 @@ describe("config validate accepts, without a word", () => {
       "a chart with its values as a string",
       '{extensions: {helm: {charts: [{name: a, chartname: r/a, namespace: ns, values: "a: 1"}]}}}',
     ],
-    ["an IPv6 address for all, whose end is no port", '{api: {externalAddress: "2001:db8::10"}}'],
+    ["an IPv6 external address whose last group is not a port", '{api: {externalAddress: "2001:db8::10"}}'],
     ["kine with sqlite", "{storage: {type: kine}}"],
   ])("%s", async (_name, spec) => {
     expect(await validate(spec)).toEqual({ exitCode: 0, stdout: "", stderr: "" });
   });
-  test("another kind: apiVersion and kind are not looked at", async () => {
-    const ran = await k0s.run(["config", "validate", "-c", "-"], { stdin: "kind: Cluster\nspec: {}\n" });
-    expect(ran).toMatchObject({ exitCode: 0, stdout: "" });
+  test("another kind, because apiVersion and kind are ignored", async () => {
+    const result = await k0s.run(["config", "validate", "-c", "-"], { stdin: "kind: Cluster\nspec: {}\n" });
+    expect(result).toMatchObject({ exitCode: 0, stdout: "" });
   });
 });
 
-test("an unknown key called interval makes it panic, where another old name is forgiven", async () => {
-  const ran = await validate("{telemetry: {enabled: false, interval: 2m}}");
-  expect(ran).toMatchObject({ exitCode: 2, stdout: "" });
-  expect(ran.stderr).toStartWith("panic: runtime error: invalid memory address or nil pointer dereference");
+test("panics on the obsolete key interval, but accepts another obsolete key", async () => {
+  const result = await validate("{telemetry: {enabled: false, interval: 2m}}");
+  expect(result).toMatchObject({ exitCode: 2, stdout: "" });
+  expect(result.stderr).toStartWith("panic: runtime error: invalid memory address or nil pointer dereference");
   expect(await validate("{podSecurityPolicy: {a: b}}")).toEqual({ exitCode: 0, stdout: "", stderr: "" });
 });
 
@@ -60,28 +60,28 @@ describe("config validate refuses with exit 1 and Error: on stderr", () => {
   const vrrp = (instance: string): string =>
     `{network: {controlPlaneLoadBalancing: {enabled: true, type: Keepalived, keepalived: {vrrpInstances: [${instance}]}}}}`;
   const charts = (chart: string): string => `{extensions: {helm: {charts: [${chart}]}}}`;
-  const unread = "failed to parse configuration: error unmarshaling JSON: while decoding JSON: json:";
+  const decodeError = "failed to parse configuration: error unmarshaling JSON: while decoding JSON: json:";
   const balancing = "spec: controlPlaneLoadBalancing:";
   test.each([
-    ["an unknown key of spec", "{networks: {}}", `${unread} unknown field "networks"`],
-    ["an unknown key of extensions", "{extensions: {helms: {}}}", `${unread} unknown field "helms"`],
+    ["an unknown key of spec", "{networks: {}}", `${decodeError} unknown field "networks"`],
+    ["an unknown key of extensions", "{extensions: {helms: {}}}", `${decodeError} unknown field "helms"`],
     [
       "an unknown key of a chart",
       charts("{name: a, chartname: r/a, namespace: ns, chart: x}"),
-      `${unread} unknown field "chart"`,
+      `${decodeError} unknown field "chart"`,
     ],
     [
       "a number where a string belongs",
       vrrp('{virtualIPs: ["10.0.0.9/24"], authPass: 12345678, interface: eth0}'),
-      `${unread} cannot unmarshal number into Go struct field ClusterSpec.spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances.authPass of type string\n`,
+      `${decodeError} cannot unmarshal number into Go struct field ClusterSpec.spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances.authPass of type string\n`,
     ],
     [
       "an unquoted chart version",
       charts("{name: a, chartname: r/a, namespace: ns, version: 1.20}"),
-      `${unread} cannot unmarshal number into Go struct field Chart.spec.extensions.helm.charts.version of type string\n`,
+      `${decodeError} cannot unmarshal number into Go struct field Chart.spec.extensions.helm.charts.version of type string\n`,
     ],
     [
-      "a time to wait that is none",
+      "an invalid timeout",
       charts("{name: a, chartname: r/a, namespace: ns, timeout: x}"),
       'failed to parse configuration: error unmarshaling JSON: while decoding JSON: time: invalid duration "x"\n',
     ],
@@ -96,7 +96,7 @@ describe("config validate refuses with exit 1 and Error: on stderr", () => {
       "spec: network: unsupported mode nft for kubeProxy config\n",
     ],
     [
-      "a pod range that is none",
+      "an invalid pod CIDR",
       "{network: {podCIDR: 10.244.0.0}}",
       'spec: network: podCIDR: Invalid value: "10.244.0.0": invalid CIDR address\n',
     ],
@@ -106,7 +106,7 @@ describe("config validate refuses with exit 1 and Error: on stderr", () => {
       'spec: network: podCIDR: Invalid value: "10.244.0.0/16": podCIDR and serviceCIDR must be both IPv4 or IPv6\n',
     ],
     [
-      "the any address",
+      "the unspecified address 0.0.0.0",
       "{api: {address: 0.0.0.0}}",
       'spec: api: address: Invalid value: "0.0.0.0": invalid INADDR_ANY\n',
     ],
@@ -116,7 +116,7 @@ describe("config validate refuses with exit 1 and Error: on stderr", () => {
       "spec: api: port: Invalid value: 70000: must be between 1 and 65535, inclusive\n",
     ],
     [
-      "a virtual address without its mask",
+      "a virtual IP without a prefix length",
       vrrp("{virtualIPs: [10.0.0.9], authPass: secret, interface: eth0}"),
       `${balancing} VirtualIPs must be a CIDR. Got: 10.0.0.9\n`,
     ],
@@ -137,7 +137,7 @@ describe("config validate refuses with exit 1 and Error: on stderr", () => {
       "spec: extensions: chart must have TargetNS field not empty\n",
     ],
     [
-      "an external address beside a load balancer on each node",
+      "an external address combined with node-local load balancing",
       "{api: {externalAddress: 10.0.0.9}, network: {nodeLocalLoadBalancing: {enabled: true}}}",
       "spec: network.nodeLocalLoadBalancing.enabled: Forbidden: node-local load balancing cannot be used in conjunction with an external Kubernetes API server address\n",
     ],
@@ -152,23 +152,23 @@ describe("config validate refuses with exit 1 and Error: on stderr", () => {
       "spec: workerProfiles[0].values.clusterDNS: Forbidden: may not be used in k0s worker profiles\n",
     ],
   ])("%s", async (_name, spec, text) => {
-    const ran = await validate(spec);
-    expect(ran).toMatchObject({ exitCode: 1, stdout: "" });
-    expect(ran.stderr).toStartWith(`Error: ${text}`);
+    const result = await validate(spec);
+    expect(result).toMatchObject({ exitCode: 1, stdout: "" });
+    expect(result.stderr).toStartWith(`Error: ${text}`);
   });
   test("a key given twice", async () => {
-    const ran = await k0s.run(["config", "validate", "-c", "-"], { stdin: `${head}spec: {}\nspec: {}\n` });
-    expect(ran.exitCode).toBe(1);
-    expect(ran.stderr).toEndWith('yaml: unmarshal errors:\n  line 5: key "spec" already set in map\n');
+    const result = await k0s.run(["config", "validate", "-c", "-"], { stdin: `${head}spec: {}\nspec: {}\n` });
+    expect(result.exitCode).toBe(1);
+    expect(result.stderr).toEndWith('yaml: unmarshal errors:\n  line 5: key "spec" already set in map\n');
   });
-  test("a file that is not there", async () => {
-    const ran = await k0s.run(["config", "validate", "-c", "/tmp/none/k0s.yaml"]);
-    expect(ran.exitCode).toBe(1);
-    expect(ran.stderr).toBe(
+  test("a missing file", async () => {
+    const result = await k0s.run(["config", "validate", "-c", "/tmp/none/k0s.yaml"]);
+    expect(result.exitCode).toBe(1);
+    expect(result.stderr).toBe(
       "Error: failed to read configuration file: open /tmp/none/k0s.yaml: no such file or directory\n",
     );
   });
-  test("IPv6 alone without its gate, and not with it", async () => {
+  test("IPv6 single-stack, unless its feature gate is set", async () => {
     const spec = '{api: {address: "fd00::1"}, network: {podCIDR: "fd01::/108", serviceCIDR: "fd02::/108"}}';
     expect((await validate(spec)).exitCode).toBe(1);
     expect((await validate(spec, ["--feature-gates", "IPv6SingleStack=true"])).exitCode).toBe(0);

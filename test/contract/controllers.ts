@@ -1,4 +1,4 @@
-/** Several controllers of the stand-in on the loopback. */
+/** Runs several simulated k0s controllers on loopback addresses. */
 import { stringify } from "yaml";
 import { realHost } from "../../lib/host/real.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -9,11 +9,11 @@ import { openProgram, type Program, type Running } from "./program.ts";
 export interface Controller {
   readonly k0s: Program;
   readonly address: string;
-  /** Another k0s.yaml from its next start on, at the address and with the name in etcd that it has. */
+  /** Replaces k0s.yaml for the next start, keeping the controller's address and etcd name. */
   configure(config: Config): void;
-  /** Until it answers. */
+  /** Starts k0s and waits until it responds. */
   start(token?: string): Promise<Running>;
-  /** And no more. */
+  /** Starts k0s without waiting for it. */
   begin(token?: string): Running;
   kubectl(...argv: readonly string[]): ReturnType<Program["run"]>;
   token(role?: "controller" | "worker"): Promise<string>;
@@ -28,26 +28,29 @@ const CONFIG = "/etc/k0s/k0s.yaml";
 
 export interface Controllers {
   open(index: number, more?: ControllerOptions): Promise<Controller>;
-  /** An address that no controller of the test has for itself. */
+  /** Returns an address that none of the test's controllers uses as its own. */
   shared(): string;
   dispose(): Promise<void>;
 }
 
 export interface ControllerOptions {
   readonly charts?: readonly string[];
-  /** Fields of the configuration's sections, beside what each controller has for itself. */
+  /** Extra fields for the config sections, in addition to each controller's own settings. */
   readonly api?: object;
   readonly network?: object;
 }
 
-/** A machine whose k0s is this controller. */
+/** Creates a Host whose k0s commands go to this controller. */
 export function hostOf({ k0s, address }: Controller): Host {
   const env = { K0S_SIM_API: `https://${address}:6443` };
   const own: typeof k0s = { ...k0s, run: (argv, options) => k0s.run(argv, { ...options, env }) };
   return { ...realHost(), exec: (request) => run(own, request) };
 }
 
-/** `net`: of 127.0.0.0/8, this file's own. */
+/**
+ * Creates a pool of simulated controllers. `net` is the second octet of their 127.0.0.0/8 addresses, and must be unique
+ * to the test file.
+ */
 export function openControllers(net: number): Controllers {
   let opened: Controller[] = [];
   let first = 0;
@@ -64,7 +67,7 @@ export function openControllers(net: number): Controllers {
       };
       const helm = { charts: charts.map((name) => ({ name, chartname: `r/${name}`, namespace: "apps" })) };
       configure({ spec: { api, network, extensions: { helm } } });
-      // The admin's kubeconfig says localhost, which this one does not listen on.
+      // The admin kubeconfig points to localhost, where this controller does not listen.
       const env = { K0S_SIM_API: `https://${address}:6443` };
       const begin: Controller["begin"] = (token) => {
         if (token !== undefined) k0s.write("/etc/k0s/token", token);
@@ -75,7 +78,7 @@ export function openControllers(net: number): Controllers {
           ...(token === undefined ? [] : ["--token-file", "/etc/k0s/token"]),
         ]);
       };
-      const made: Controller = {
+      const controller: Controller = {
         k0s,
         address,
         configure,
@@ -93,13 +96,13 @@ export function openControllers(net: number): Controllers {
           return Object.keys((JSON.parse(stdout) as { readonly members: object }).members).toSorted();
         },
       };
-      opened.push(made);
-      return made;
+      opened.push(controller);
+      return controller;
     },
     dispose: async () => {
       for (const each of opened) await each.k0s.dispose();
       opened = [];
-      // Addresses that no earlier test used.
+      // Give the next test addresses that no earlier test has used.
       first += 10;
     },
   };

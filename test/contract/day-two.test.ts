@@ -1,5 +1,8 @@
 // budget: 480 s
-/** Day two over a k0s that runs: the gate's removals and the hand-over, and what becomes of the cluster's objects. */
+/**
+ * Tests day-two changes against a running k0s: removals through the apply gate, the CNI handover, and their effect on
+ * cluster objects.
+ */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
 import { beginHandover } from "../../apply/handover/hand-over.ts";
@@ -14,7 +17,7 @@ import { type ContractNode, openNode } from "./node.ts";
 import { until } from "../../sandbox/until.ts";
 import { openProgram, type Program } from "./program.ts";
 
-// Starts of k0s, beside whatever else this machine does.
+// The tests start k0s, possibly on a loaded machine.
 setDefaultTimeout(180_000);
 
 let k0s: Program;
@@ -26,19 +29,19 @@ const configMap = (name: string): string =>
   `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ${name}, namespace: default}\ndata: {a: b}\n`;
 const addon = (name: string): object => ({ name, chart: `oci://r.example.com/${name}`, version: "1.0.0" });
 
-/** Ports of this test's own, through the patch that any operator has. */
-const text = (more: object = {}, spec: object = {}): string =>
+/** Builds a document that gives this test its own ports, through the ordinary k0s patch. */
+const documentWith = (more: object = {}, spec: object = {}): string =>
   stringify({ role: "single", node: { name: "n1" }, k0s: { patch: { spec: { api: ports, ...spec } } }, ...more });
 
 const kubectl = (...argv: readonly string[]): ReturnType<Program["run"]> => k0s.run(["kubectl", ...argv]);
-const isThere = async (kind: string, name: string, namespace = "default"): Promise<boolean> =>
+const objectExists = async (kind: string, name: string, namespace = "default"): Promise<boolean> =>
   (await kubectl("get", kind, name, "-n", namespace)).exitCode === 0;
-const put = async (yaml: string): Promise<void> => {
-  const ran = await k0s.run(["kubectl", "apply", "-f", "-"], { stdin: yaml });
-  if (ran.exitCode !== 0) throw new Error(ran.stderr);
+const applyManifest = async (yaml: string): Promise<void> => {
+  const result = await k0s.run(["kubectl", "apply", "-f", "-"], { stdin: yaml });
+  if (result.exitCode !== 0) throw new Error(result.stderr);
 };
 
-async function begin(document: string): Promise<void> {
+async function startNode(document: string): Promise<void> {
   node = await openNode(k0s, document, ["--single", "--ignore-pre-flight-checks"]);
   await until("k0s answers", async () => (await kubectl("get", "--raw", "/readyz")).exitCode === 0);
 }
@@ -52,17 +55,17 @@ afterEach(async () => {
   await k0s.dispose();
 });
 
-describe("an add-on leaves the document once it is uninstalled, and no sooner", () => {
+describe("removing an add-on from the document", () => {
   testNeeding(
     NEEDS,
-    "is refused while it is there; once it is uninstalled it goes, and nothing comes back",
+    "is refused while it is installed; after uninstalling, it succeeds and the add-on stays gone",
     async () => {
-      await begin(text({ addons: [addon("web"), addon("db")] }));
+      await startNode(documentWith({ addons: [addon("web"), addon("db")] }));
       await until(
         "both releases",
-        async () => (await isThere("configmap", "web-release")) && isThere("configmap", "db-release"),
+        async () => (await objectExists("configmap", "web-release")) && objectExists("configmap", "db-release"),
       );
-      const without = text({ addons: [addon("db")] });
+      const without = documentWith({ addons: [addon("db")] });
       expect(await node.apply(without)).toMatchObject({ status: 409, body: { reason: "immutable" } });
 
       expect((await kubectl("delete", "chart", "-n", "kube-system", "k0s-addon-chart-web")).exitCode).toBe(0);
@@ -70,28 +73,28 @@ describe("an add-on leaves the document once it is uninstalled, and no sooner", 
       expect(await node.apply(without)).toMatchObject({
         answer: { status: "reconciled", restarted: ["k0scontroller"] },
       });
-      expect(await isThere("chart", "k0s-addon-chart-web", "kube-system")).toBe(false);
-      expect(await isThere("configmap", "db-release")).toBe(true);
+      expect(await objectExists("chart", "k0s-addon-chart-web", "kube-system")).toBe(false);
+      expect(await objectExists("configmap", "db-release")).toBe(true);
     },
   );
 
-  testNeeding(NEEDS, "counts as there when k0s is down", async () => {
-    await begin(text({ addons: [addon("web")] }));
-    await until("the release", () => isThere("configmap", "web-release"));
+  testNeeding(NEEDS, "is refused when k0s is down, because the add-on may still be installed", async () => {
+    await startNode(documentWith({ addons: [addon("web")] }));
+    await until("the release", () => objectExists("configmap", "web-release"));
     await node.host.systemd.stop("k0scontroller.service");
-    const refused = await node.apply(text());
+    const refused = await node.apply(documentWith());
     expect(refused).toMatchObject({ status: 409 });
     expect(JSON.stringify(refused)).toContain("whether it is uninstalled is not known");
   });
 
-  testNeeding(NEEDS, "charts that a patch puts others in the place of are refused, each by its name", async () => {
-    await begin(text({ addons: [addon("web"), addon("db")] }));
+  testNeeding(NEEDS, "is refused by name for each chart that a patch replaces", async () => {
+    await startNode(documentWith({ addons: [addon("web"), addon("db")] }));
     await until(
       "both releases",
-      async () => (await isThere("configmap", "web-release")) && isThere("configmap", "db-release"),
+      async () => (await objectExists("configmap", "web-release")) && objectExists("configmap", "db-release"),
     );
     const charts = [{ name: "own", chartname: "oci://r.example.com/own", namespace: "default" }];
-    const replaced = text({ addons: [addon("web"), addon("db")] }, { extensions: { helm: { charts } } });
+    const replaced = documentWith({ addons: [addon("web"), addon("db")] }, { extensions: { helm: { charts } } });
     const refused = await node.apply(replaced, { ownPatch: true });
     expect(refused).toMatchObject({
       status: 409,
@@ -111,10 +114,10 @@ describe("an add-on leaves the document once it is uninstalled, and no sooner", 
 
 testNeeding(
   NEEDS,
-  "a patch of what Corium models is refused unless it is owned, and k0s is not restarted",
+  "a patch that overrides a Corium-managed field is refused unless it is owned, and k0s is not restarted",
   async () => {
-    await begin(text());
-    const patched = text({}, { storage: { type: "kine", kine: { dataSource: "sqlite:///elsewhere.db" } } });
+    await startNode(documentWith());
+    const patched = documentWith({}, { storage: { type: "kine", kine: { dataSource: "sqlite:///elsewhere.db" } } });
     const before = await node.host.systemd.status("k0scontroller.service");
     expect(await node.apply(patched)).toMatchObject({ status: 409, body: { reason: "patch-overrides" } });
     expect(await node.apply(patched, { ownPatch: true, isDryRun: true })).toMatchObject({
@@ -139,13 +142,13 @@ const WIDGETS = stringify({
 
 testNeeding(
   NEEDS,
-  "an apply names the object that k0s refuses of its manifests, and once its kind has come k0s makes it after all",
+  "an apply names the manifest object that k0s rejects, and k0s creates it once its CRD exists",
   async () => {
-    await begin(text());
+    await startNode(documentWith());
     const site = (content: string): string =>
-      text({ manifests: [{ name: "site", files: [{ name: "a.yaml", content }] }] });
+      documentWith({ manifests: [{ name: "site", files: [{ name: "a.yaml", content }] }] });
     expect(await node.apply(site(configMap("c")))).toMatchObject({ answer: { status: "reconciled" } });
-    expect(await isThere("configmap", "c")).toBe(true);
+    expect(await objectExists("configmap", "c")).toBe(true);
 
     const widget = "apiVersion: example.org/v1\nkind: Widget\nmetadata: {name: w, namespace: default}\n";
     expect(await node.apply(site(`${configMap("c")}---\n${widget}`))).toMatchObject({
@@ -157,30 +160,32 @@ testNeeding(
     const refusal = (await readRefusals(host, 0))?.get("site");
     if (refusal === undefined) throw new Error("nothing is refused");
     expect(await hasKindsNow(host, refusal, wanted)).toBe(false);
-    await put(WIDGETS);
+    await applyManifest(WIDGETS);
     expect(await hasKindsNow(host, refusal, wanted)).toBe(true);
     expect(await tryAgain(host, "site")).toMatchObject({ ok: true });
-    await until("the object is made", () => isThere("widget", "w"));
+    await until("the object is made", () => objectExists("widget", "w"));
   },
 );
 
 testNeeding(
   NEEDS,
-  "a stack that was taken back: its objects leave the cluster also where k0s was stopped meanwhile, and then its folder goes",
+  "a rolled-back stack loses its objects even if k0s was stopped meanwhile, and then its directory is removed",
   async () => {
-    await begin(text());
-    const document = text({ manifests: [{ name: "site", files: [{ name: "a.yaml", content: configMap("c") }] }] });
+    await startNode(documentWith());
+    const document = documentWith({
+      manifests: [{ name: "site", files: [{ name: "a.yaml", content: configMap("c") }] }],
+    });
     const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
     const { host, state, dependencies } = node;
     const waiting = await serveApply(dependencies, { ...request, confirmWithinMs: 15_000 });
     expect(waiting).toMatchObject({ answer: { status: "awaiting-confirmation" } });
-    await until("the object is made", () => isThere("configmap", "c"));
+    await until("the object is made", () => objectExists("configmap", "c"));
     await host.systemd.stop("k0scontroller.service");
     await until("it is taken back", async () => state.operations.running() === undefined);
     expect(await host.files.list("/var/lib/k0s/manifests/site")).toEqual({ ok: true, value: [] });
 
     await host.systemd.start("k0scontroller.service");
-    // A minute passes in a second.
+    // This clock runs 60 times faster than real time.
     const clock = { ...host.clock, monotonicMs: () => performance.now() * 60 };
     const seen = new Map<string, number>();
     const tidy = () => tidyUndone({ ...host, clock }, dependencies.paths.stateDir, { seen, isBusy: () => false });
@@ -188,7 +193,7 @@ testNeeding(
       await tidy();
       return !(await host.files.list("/var/lib/k0s/manifests/site")).ok;
     });
-    expect(await isThere("configmap", "c")).toBe(false);
+    expect(await objectExists("configmap", "c")).toBe(false);
   },
 );
 
@@ -203,59 +208,60 @@ describe("the hand-over of the CNI", () => {
   const handOver = async (): Promise<void> => {
     const planned = await planHandover(node.dependencies);
     if (planned.kind !== "planned") throw new Error(JSON.stringify(planned));
-    const begun = beginHandover(node.dependencies, planned.plan, { kind: "local" });
-    if (begun.kind !== "begun") throw new Error(begun.kind);
-    await begun.ended;
+    const started = beginHandover(node.dependencies, planned.plan, { kind: "local" });
+    if (started.kind !== "begun") throw new Error(started.kind);
+    await started.ended;
   };
-  const bothThere = async (): Promise<boolean> => (await isThere("configmap", "cni")) && isThere("configmap", "site");
+  const bothExist = async (): Promise<boolean> =>
+    (await objectExists("configmap", "cni")) && objectExists("configmap", "site");
 
   testNeeding(
     NEEDS,
-    "deletes nothing: the objects stay, GitOps's changes stay over starts, and applies write no stack again",
+    "deletes nothing: objects and GitOps changes survive restarts, and applies no longer write the stack",
     async () => {
-      await begin(text(handover("manual")));
-      await until("both stacks", bothThere);
+      await startNode(documentWith(handover("manual")));
+      await until("both stacks", bothExist);
       await handOver();
       expect(node.state.operations.list()[0]).toMatchObject({ kind: "handover", phase: "succeeded" });
-      await put(configMap("cni").replace("{a: b}", "{owner: gitops}"));
+      await applyManifest(configMap("cni").replace("{a: b}", "{owner: gitops}"));
       const changed = { ...handover("manual"), addons: [addon("web")] };
-      expect(await node.apply(text(changed))).toMatchObject({ answer: { status: "reconciled" } });
-      // Longer than the deployer takes to prune.
+      expect(await node.apply(documentWith(changed))).toMatchObject({ answer: { status: "reconciled" } });
+      // Wait longer than the manifest deployer takes to prune.
       await Bun.sleep(3000);
-      expect(await bothThere()).toBe(true);
+      expect(await bothExist()).toBe(true);
       const { stdout } = await kubectl("get", "configmap", "cni", "-n", "default", "-o", "jsonpath={.data.owner}");
       expect(stdout).toBe("gitops");
       expect(await Bun.file(k0s.host("/var/lib/k0s/handed-over/cni/cni.yaml")).text()).toBe(configMap("cni"));
     },
   );
 
-  testNeeding(NEEDS, "for contrast: moved under a k0s that runs, the objects are deleted", async () => {
-    await begin(text(handover("manual")));
-    await until("both stacks", bothThere);
+  testNeeding(NEEDS, "by contrast, moving the stack while k0s runs deletes its objects", async () => {
+    await startNode(documentWith(handover("manual")));
+    await until("both stacks", bothExist);
     await node.host.files.rename("/var/lib/k0s/manifests/cni", "/var/lib/k0s/handed-over/cni");
-    await until("the object is pruned", async () => !(await isThere("configmap", "cni")));
-    expect(await isThere("configmap", "site")).toBe(true);
+    await until("the object is pruned", async () => !(await objectExists("configmap", "cni")));
+    expect(await objectExists("configmap", "site")).toBe(true);
   });
 
   testNeeding(
     NEEDS,
-    "waits for Argo CD, its Application, its sync and its health; what never syncs is said to",
+    "waits for Argo CD and for its Application to be synced and healthy, and reports one that will never sync",
     async () => {
-      await begin(text(handover("automatic")));
+      await startNode(documentWith(handover("automatic")));
       const reason = async (): Promise<string | undefined> => (await lookAtHandover(node.dependencies))?.reason;
       expect(await reason()).toBe("WaitingForArgoCD");
-      await put(APPLICATION_KIND);
+      await applyManifest(APPLICATION_KIND);
       expect(await reason()).toBe("WaitingForArgoCD");
-      await put(applicationObject("cni", { sync: "OutOfSync", health: "Missing", isAutomated: false }));
+      await applyManifest(applicationObject("cni", { sync: "OutOfSync", health: "Missing", isAutomated: false }));
       expect(await reason()).toBe("WillNeverSync");
-      await put(applicationObject("cni", { sync: "OutOfSync", health: "Missing" }));
+      await applyManifest(applicationObject("cni", { sync: "OutOfSync", health: "Missing" }));
       expect(await reason()).toBe("NotSynced");
-      await put(applicationObject("cni", { sync: "Synced", health: "Progressing" }));
+      await applyManifest(applicationObject("cni", { sync: "Synced", health: "Progressing" }));
       expect(await reason()).toBe("NotHealthy");
       k0s.write("/etc/k0s/sim-faults/slow-kubectl", "600000 applications.argoproj.io");
       expect(await reason()).toBe("NoAnswer");
       k0s.write("/etc/k0s/sim-faults/slow-kubectl", "");
-      await put(applicationObject("cni", { sync: "Synced", health: "Healthy" }));
+      await applyManifest(applicationObject("cni", { sync: "Synced", health: "Healthy" }));
       expect(await reason()).toBe("Synced");
     },
   );

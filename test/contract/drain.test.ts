@@ -1,5 +1,5 @@
 // budget: 120 s
-/** Cordoning and draining as kubectl does it: what Corium reads of its texts and of the objects. */
+/** Tests cordon and drain through kubectl, covering the output and objects that Corium parses. */
 import { afterEach, describe, expect } from "bun:test";
 import { parse, stringify } from "yaml";
 import { parseBudgets, parseDrain, parseNodes } from "../../k0s/nodes/parse.ts";
@@ -26,8 +26,8 @@ const kubectl = (...argv: readonly string[]): Promise<Ran> => k0s.run(["kubectl"
 
 async function apply(...objects: readonly object[]): Promise<void> {
   k0s.write("/objects.yaml", objects.map((object) => stringify(object)).join("---\n"));
-  const ran = await kubectl("apply", "-f", k0s.host("/objects.yaml"));
-  if (ran.exitCode !== 0) throw new Error(ran.stderr);
+  const result = await kubectl("apply", "-f", k0s.host("/objects.yaml"));
+  if (result.exitCode !== 0) throw new Error(result.stderr);
 }
 
 const node = (name: string): object => ({ apiVersion: "v1", kind: "Node", metadata: { name } });
@@ -57,11 +57,11 @@ const nodes = async (): Promise<ReturnType<typeof parseNodes>> =>
 const drain = (): Promise<Ran> =>
   kubectl("drain", "w1", "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=6s");
 
-// Pods without a scheduler and a kubelet, and the status of a budget: only the stand-in takes these as they come.
-describe("a node of the stand-in", () => {
+// Only the simulator accepts pods without a scheduler or kubelet, and a hand-written PodDisruptionBudget status.
+describe("a simulated node", () => {
   testNeeding(
     ["the stand-in"],
-    "is cordoned and uncordoned, by kubectl's verb and by a patch with a note",
+    "is cordoned and uncordoned, by kubectl cordon and by a patch with an annotation",
     async () => {
       await start();
       await apply(node("w1"));
@@ -86,7 +86,7 @@ describe("a node of the stand-in", () => {
 
   testNeeding(
     ["the stand-in"],
-    "is drained: what a controller owns goes, what a DaemonSet owns stays",
+    "is drained: ReplicaSet pods are evicted and DaemonSet pods stay",
     async () => {
       await start();
       await apply(
@@ -97,10 +97,10 @@ describe("a node of the stand-in", () => {
       );
       const bare = await kubectl("drain", "w1");
       expect([bare.exitCode, parseDrain(bare).kind]).toEqual([1, "refused"]);
-      const ran = await drain();
-      expect([ran.exitCode, parseDrain(ran)]).toEqual([0, { kind: "drained" }]);
-      expect(ran.stdout).toContain("pod/web-1 evicted\nnode/w1 drained\n");
-      expect(ran.stderr).toBe("Warning: ignoring DaemonSet-managed Pods: shop/agent\n");
+      const result = await drain();
+      expect([result.exitCode, parseDrain(result)]).toEqual([0, { kind: "drained" }]);
+      expect(result.stdout).toContain("pod/web-1 evicted\nnode/w1 drained\n");
+      expect(result.stderr).toBe("Warning: ignoring DaemonSet-managed Pods: shop/agent\n");
       expect((await kubectl("get", "pods", "-n", "shop", "-o", "name")).stdout).toBe("pod/agent\n");
       expect(await nodes()).toMatchObject([{ isCordoned: true }]);
     },
@@ -109,7 +109,7 @@ describe("a node of the stand-in", () => {
 
   testNeeding(
     ["the stand-in"],
-    "keeps a pod that a budget holds, and one that nothing owns",
+    "keeps a pod that a disruption budget protects, and a pod without an owner",
     async () => {
       await start();
       await apply(node("w1"), namespace, pod("web-1", "ReplicaSet"), budget(0));

@@ -1,4 +1,6 @@
-/** `k0s install`: the unit it writes and what it refuses; see test/contract/program.ts for a real k0s. */
+/**
+ * Tests the unit that `k0s install` writes and the input it refuses. See test/contract/program.ts for using a real k0s.
+ */
 import { afterEach, beforeEach, describe, expect } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
@@ -26,8 +28,8 @@ const needs = realNeeds("root", "unshare");
 describe("install controller", () => {
   testNeeding(needs, "writes a unit whose flags are sorted, with = and absolute paths", async () => {
     const argv = ["install", "controller", "--single", "-c", "etc/k0s/k0s.yaml", "--labels", "b=2,a=1"];
-    const ran = await k0s.run([...argv, "--kubelet-extra-args", "--node-ip=10.0.0.1"]);
-    expect(ran).toMatchObject({ exitCode: 0, stdout: "" });
+    const result = await k0s.run([...argv, "--kubelet-extra-args", "--node-ip=10.0.0.1"]);
+    expect(result).toMatchObject({ exitCode: 0, stdout: "" });
     expect(command(CONTROLLER)).toBe(
       `controller --config=${k0s.directory}/etc/k0s/k0s.yaml --kubelet-extra-args=--node-ip=10.0.0.1 --labels=a=1,b=2 --single=true`,
     );
@@ -50,10 +52,10 @@ describe("install controller", () => {
       expect(lines.map((each) => each.trim())).toContain(line);
     expect(lines.some((line) => line.startsWith("Type="))).toBe(false);
   });
-  testNeeding(needs, "writes labels in an order of its own, and everything else in the one given", async () => {
+  testNeeding(needs, "sorts labels, and keeps other lists in the given order", async () => {
     const argv = ["install", "controller", "--labels", "rack=a,rack-row=b,rack.x=c,rack2=d", "--labels", "a=1,b"];
-    const ran = await k0s.run([...argv, "--taints", "k=v:NoSchedule,k-a=v:NoExecute", "--no-taints"]);
-    expect(ran.exitCode).toBe(0);
+    const result = await k0s.run([...argv, "--taints", "k=v:NoSchedule,k-a=v:NoExecute", "--no-taints"]);
+    expect(result.exitCode).toBe(0);
     expect(command(CONTROLLER)).toBe(
       "controller --labels=a=1,b=,rack-row=b,rack.x=c,rack2=d,rack=a --no-taints=true --taints=k=v:NoSchedule,k-a=v:NoExecute",
     );
@@ -62,42 +64,49 @@ describe("install controller", () => {
     await k0s.run(["install", "controller", "--kubelet-extra-args", "--v=2 --node-ip=10.0.0.1"]);
     expect(command(CONTROLLER)).toContain("--kubelet-extra-args=--v=2\\x20--node-ip=10.0.0.1");
   });
-  testNeeding(needs, "a second time is Init already exists, and the unit stays as it is", async () => {
+  testNeeding(needs, "fails with Init already exists on a second run, and leaves the unit unchanged", async () => {
     await k0s.run(["install", "controller", "--config", "/etc/k0s/k0s.yaml"]);
     const before = unit(CONTROLLER);
-    const ran = await k0s.run(["install", "controller", "--config", "/etc/k0s/k0s.yaml", "--enable-worker"]);
-    expect(ran.exitCode).toBe(1);
-    expect(ran.stderr).toMatch(/^Error: failed to install controller service: Init already exists: \/etc\/systemd/m);
+    const result = await k0s.run(["install", "controller", "--config", "/etc/k0s/k0s.yaml", "--enable-worker"]);
+    expect(result.exitCode).toBe(1);
+    expect(result.stderr).toMatch(/^Error: failed to install controller service: Init already exists: \/etc\/systemd/m);
     expect(unit(CONTROLLER)).toEqual(before);
   });
-  testNeeding(needs, "--force writes it anew", async () => {
+  testNeeding(needs, "--force rewrites the unit", async () => {
     await k0s.run(["install", "controller", "--config", "/etc/k0s/k0s.yaml"]);
-    const ran = await k0s.run(["install", "controller", "--config", "/etc/k0s/k0s.yaml", "--enable-worker", "--force"]);
-    expect(ran.exitCode).toBe(0);
+    const result = await k0s.run([
+      "install",
+      "controller",
+      "--config",
+      "/etc/k0s/k0s.yaml",
+      "--enable-worker",
+      "--force",
+    ]);
+    expect(result.exitCode).toBe(0);
     expect(command(CONTROLLER)).toBe("controller --config=/etc/k0s/k0s.yaml --enable-worker=true");
   });
   testNeeding(needs, "--force on a first install only warns", async () => {
-    const ran = await k0s.run(["install", "controller", "--force"]);
-    expect(ran.exitCode).toBe(0);
-    expect(ran.stderr).toContain("failed to uninstall service");
+    const result = await k0s.run(["install", "controller", "--force"]);
+    expect(result.exitCode).toBe(0);
+    expect(result.stderr).toContain("failed to uninstall service");
   });
   testNeeding(needs, "a configuration that is not valid installs nothing", async () => {
     k0s.write("/etc/k0s/bad.yaml", "spec: {network: {provider: cilium}}\n");
-    const ran = await k0s.run([
+    const result = await k0s.run([
       "install",
       "controller",
       "--config",
       k0s.host("/etc/k0s/bad.yaml").replace(k0s.directory, ""),
     ]);
-    expect(ran.exitCode).toBe(1);
+    expect(result.exitCode).toBe(1);
     expect(existsSync(k0s.host(CONTROLLER))).toBe(false);
   });
 });
 
 describe("install worker", () => {
   testNeeding(needs, "checks nothing, not even the token file", async () => {
-    const ran = await k0s.run(["install", "worker", "--token-file", "/etc/k0s/none"]);
-    expect(ran).toMatchObject({ exitCode: 0, stdout: "" });
+    const result = await k0s.run(["install", "worker", "--token-file", "/etc/k0s/none"]);
+    expect(result).toMatchObject({ exitCode: 0, stdout: "" });
     expect(command(WORKER)).toBe("worker --token-file=/etc/k0s/none");
   });
 });

@@ -1,5 +1,5 @@
 // budget: 300 s
-/** Joins that are cut, refused or have to wait, as a real k0s was seen to treat them. */
+/** Tests joins that are interrupted, refused or delayed, matching the behavior observed with a real k0s. */
 import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
 import { realHost } from "../../lib/host/real.ts";
@@ -17,8 +17,8 @@ const NEEDS = ["the stand-in"];
 const controllers = openControllers(8);
 afterEach(() => controllers.dispose());
 
-/** A running controller, and another that has a place in etcd and no data. */
-async function cutJoin(): Promise<readonly [Controller, Controller]> {
+/** Returns a running controller, and a second one that is registered in etcd but has no data. */
+async function interruptJoin(): Promise<readonly [Controller, Controller]> {
   const [a, b] = [await controllers.open(1), await controllers.open(2)];
   await a.start();
   b.k0s.write("/etc/k0s/sim-faults/join-cut", "");
@@ -28,12 +28,12 @@ async function cutJoin(): Promise<readonly [Controller, Controller]> {
   return [a, b];
 }
 
-describe("a join that was cut within its half second", () => {
+describe("a join interrupted in its half-second critical window", () => {
   testNeeding(
     NEEDS,
-    "leaves a member without a name, and its machine is refused for its own address",
+    "leaves a nameless member, and a retry from the same address is refused",
     async () => {
-      const [a, b] = await cutJoin();
+      const [a, b] = await interruptJoin();
       expect((await a.k0s.run(["etcd", "member-list"])).stdout).toBe(
         `{"members":{"":"https://${b.address}:2380","c1":"https://${a.address}:2380"}}\n`,
       );
@@ -48,9 +48,9 @@ describe("a join that was cut within its half second", () => {
 
   testNeeding(
     NEEDS,
-    "keeps every other controller out until a living one lets go of it",
+    "blocks all other joins until a running controller removes the member",
     async () => {
-      const [a, b] = await cutJoin();
+      const [a, b] = await interruptJoin();
       const c = await controllers.open(3);
       c.k0s.write("/etc/k0s/sim-faults/speed", "500");
       const refused = c.begin(await a.token());
@@ -69,9 +69,9 @@ describe("a join that was cut within its half second", () => {
 
 testNeeding(
   NEEDS,
-  "half a member is known by what k0s says, found through a controller and freed; its machine then joins by itself",
+  "a half-joined member is recognized from the k0s log and removed through a controller, and its machine then joins by itself",
   async () => {
-    const [a, b] = await cutJoin();
+    const [a, b] = await interruptJoin();
     const refused = b.begin(await a.token());
     expect(await refused.exited).toBe(1);
     expect(joinProblem((await refused.log()).trim().split("\n"))?.code).toBe("half-member");
@@ -91,7 +91,7 @@ testNeeding(
 
 testNeeding(
   NEEDS,
-  "without a majority etcd's commands never return, and k0s goes on",
+  "without quorum, etcd commands hang and k0s keeps running",
   async () => {
     const [a, b] = [await controllers.open(1), await controllers.open(2)];
     const running = await a.start();
@@ -99,9 +99,9 @@ testNeeding(
     await other.stop();
     await until("no leader", async () => (await a.kubectl("get", "--raw", "/readyz")).exitCode === 1);
     for (const argv of [["member-list"], ["leave", "--peer-address", b.address]]) {
-      const ran = await a.k0s.run(["etcd", ...argv], { timeoutMs: 3000 });
-      expect([ran.exitCode, ran.stdout]).toEqual([137, ""]);
-      expect(ran.stderr).toContain("etcdserver: request timed out");
+      const result = await a.k0s.run(["etcd", ...argv], { timeoutMs: 3000 });
+      expect([result.exitCode, result.stdout]).toEqual([137, ""]);
+      expect(result.stderr).toContain("etcdserver: request timed out");
     }
     expect(await Promise.race([running.exited, Bun.sleep(0)])).toBeUndefined();
   },
@@ -110,18 +110,18 @@ testNeeding(
 
 testNeeding(
   NEEDS,
-  "a peer that is none can't leave",
+  "removing an unknown peer fails",
   async () => {
     const a = await controllers.open(1);
     await a.start();
-    const ran = await a.k0s.run(["etcd", "leave", "--peer-address", "10.99.0.78"]);
-    expect(ran).toEqual({ exitCode: 1, stdout: "", stderr: "Error: peer not found: https://10.99.0.78:2380\n" });
+    const result = await a.k0s.run(["etcd", "leave", "--peer-address", "10.99.0.78"]);
+    expect(result).toEqual({ exitCode: 1, stdout: "", stderr: "Error: peer not found: https://10.99.0.78:2380\n" });
   },
   90_000,
 );
 
 describe("a token that is refused", () => {
-  const controllerSays = async (token: string): Promise<string> => {
+  const readJoinError = async (token: string): Promise<string> => {
     const b = await controllers.open(2);
     b.k0s.write("/etc/k0s/sim-faults/speed", "500");
     const ended = b.begin(token);
@@ -131,7 +131,7 @@ describe("a token that is refused", () => {
 
   testNeeding(
     NEEDS,
-    "ends a controller's start with the reason",
+    "makes a controller exit with the reason",
     async () => {
       const a = await controllers.open(1);
       await a.start();
@@ -139,18 +139,18 @@ describe("a token that is refused", () => {
       const decoded = new TextDecoder().decode(Bun.gunzipSync(Buffer.from(revoked, "base64")));
       const id = /token: (\w+)\./.exec(decoded)?.[1] ?? "";
       await a.k0s.run(["token", "invalidate", id], { env: { K0S_SIM_API: `https://${a.address}:6443` } });
-      expect(await controllerSays(revoked)).toBe(
+      expect(await readJoinError(revoked)).toBe(
         `Error: failed to join controller: failed to join existing cluster via https://${a.address}:9443: the server has asked for the client to provide credentials`,
       );
       const joining = "Error: failed to join controller: failed to create join client";
-      expect(await controllerSays(await a.token("worker"))).toBe(
+      expect(await readJoinError(await a.token("worker"))).toBe(
         `${joining}: wrong token type kubelet-bootstrap, expected type: controller-bootstrap`,
       );
       const whole = await a.token();
-      expect(await controllerSays(whole.slice(0, Math.floor(whole.length / 8) * 4))).toBe(
+      expect(await readJoinError(whole.slice(0, Math.floor(whole.length / 8) * 4))).toBe(
         `${joining}: failed to decode token: unexpected EOF`,
       );
-      expect(await controllerSays("Garba!ge")).toBe(
+      expect(await readJoinError("Garba!ge")).toBe(
         `${joining}: failed to decode token: illegal base64 data at input byte 5`,
       );
     },
@@ -159,7 +159,7 @@ describe("a token that is refused", () => {
 
   testNeeding(
     NEEDS,
-    "leaves a worker trying for ever, and one for a controller ends it",
+    "makes a worker retry forever, but a controller token makes it exit",
     async () => {
       const a = await controllers.open(1);
       await a.start();
@@ -194,7 +194,7 @@ describe("a token that is refused", () => {
 
 testNeeding(
   NEEDS,
-  "the peer ports tell which members are up, also without a majority",
+  "probing the peer ports shows which members are up, even without quorum",
   async () => {
     const [a, b] = [await controllers.open(1), await controllers.open(2)];
     await a.start();

@@ -1,5 +1,8 @@
 // budget: 180 s
-/** What a join token may ask before anything of this machine is changed, over the real wire; see provision/first-boot/join/. */
+/**
+ * Tests, over real connections, what a join token can query before this machine is changed. See
+ * provision/first-boot/join/.
+ */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
 import { readJoinToken } from "../../config/token.ts";
@@ -13,7 +16,7 @@ import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 import { isReal, openProgram, type Program, type Running } from "./program.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const CONFIG = "/etc/k0s/k0s.yaml";
@@ -53,77 +56,79 @@ afterAll(() => k0s?.dispose());
 const token = async (role: "worker" | "controller"): Promise<string> =>
   (await k0s.run(["token", "create", "--role", role], { env })).stdout.trim();
 
-async function ask(text: string, joining: Partial<Joining> & { readonly node: string }): Promise<string> {
-  const about = { token: new Secret("join.token", text), joining: { machineId: "another", ...joining } };
-  const asked = await askCluster(host, about, () => undefined);
-  return asked.ok ? (asked.value ?? "free") : formatError(asked.error);
+async function checkJoin(text: string, joining: Partial<Joining> & { readonly node: string }): Promise<string> {
+  const options = { token: new Secret("join.token", text), joining: { machineId: "another", ...joining } };
+  const result = await askCluster(host, options, () => undefined);
+  return result.ok ? (result.value ?? "free") : formatError(result.error);
 }
 
 describe("with a join token", () => {
-  testNeeding(["the stand-in"], "a worker's finds out whether a name is free", async () => {
-    const given = await token("worker");
-    expect(await ask(given, { node: "w2" })).toBe("free");
-    expect(await ask(given, { node: "w1" })).toContain(
+  testNeeding(["the stand-in"], "a worker token can check whether a node name is free", async () => {
+    const joinToken = await token("worker");
+    expect(await checkJoin(joinToken, { node: "w2" })).toBe("free");
+    expect(await checkJoin(joinToken, { node: "w1" })).toContain(
       "the cluster has a node 'w1' already: machine 0123456789abcdef0123456789abcdef",
     );
-    // The machine itself, after a reset.
-    expect(await ask(given, { node: "w1", machineId: "0123456789abcdef0123456789abcdef" })).toBe("free");
+    // The same machine may reuse its name after a reset.
+    expect(await checkJoin(joinToken, { node: "w1", machineId: "0123456789abcdef0123456789abcdef" })).toBe("free");
   });
 
-  testNeeding(["the stand-in"], "a controller's finds out about nodes and members of etcd", async () => {
-    const given = await token("controller");
-    expect(await ask(given, { node: "c2", peerAddress: "127.9.0.2" })).toBe("free");
-    expect(await ask(given, { node: "c1" })).toContain(`etcd has a member 'c1' at ${address} already`);
-    expect(await ask(given, { node: "c2", peerAddress: address })).toContain("left behind by an earlier life");
-    expect(await ask(given, { node: "w1" })).toContain("the cluster has a node 'w1' already");
+  testNeeding(["the stand-in"], "a controller token can check both nodes and etcd members", async () => {
+    const joinToken = await token("controller");
+    expect(await checkJoin(joinToken, { node: "c2", peerAddress: "127.9.0.2" })).toBe("free");
+    expect(await checkJoin(joinToken, { node: "c1" })).toContain(`etcd has a member 'c1' at ${address} already`);
+    expect(await checkJoin(joinToken, { node: "c2", peerAddress: address })).toContain(
+      "left behind by an earlier life",
+    );
+    expect(await checkJoin(joinToken, { node: "w1" })).toContain("the cluster has a node 'w1' already");
   });
 
-  testNeeding(["the stand-in"], "one that was revoked is told apart from everything else", async () => {
+  testNeeding(["the stand-in"], "a revoked token is reported as refused", async () => {
     for (const role of ["worker", "controller"] as const) {
-      const given = await token(role);
-      await k0s.run(["token", "invalidate", readJoinToken(given)?.id ?? ""], { env });
-      expect(await ask(given, { node: "n9" })).toContain("the cluster refuses the join token (401)");
+      const joinToken = await token(role);
+      await k0s.run(["token", "invalidate", readJoinToken(joinToken)?.id ?? ""], { env });
+      expect(await checkJoin(joinToken, { node: "n9" })).toContain("the cluster refuses the join token (401)");
     }
   });
 
-  testNeeding(["the stand-in"], "a worker's alone reads no nodes", async () => {
-    const given = readJoinToken(await token("worker"));
+  testNeeding(["the stand-in"], "a worker token alone cannot list nodes", async () => {
+    const joinToken = readJoinToken(await token("worker"));
     const answer = await host.http({
       url: `https://${address}:6443/api/v1/nodes`,
       timeoutMs: 10_000,
       maxBytes: 65_536,
-      trust: given?.certificateAuthority ?? "",
+      trust: joinToken?.certificateAuthority ?? "",
       isTrustAlone: true,
-      bearer: given?.bearer ?? new Secret("none", ""),
+      bearer: joinToken?.bearer ?? new Secret("none", ""),
     });
     expect(answer.ok && answer.value.status).toBe(403);
   });
 
   testNeeding(
     ["the stand-in"],
-    "the object of a member that a reset deletes stays away, and its name is free",
+    "an EtcdMember object deleted by a reset is not recreated, and its name is free",
     async () => {
       const gone = ["--ignore-not-found", "--wait=false"];
       const get = ["kubectl", "get", "etcdmembers.etcd.k0sproject.io", "c1"];
-      // k0s makes its object once, when it starts.
+      // k0s creates the object only once, at startup.
       expect((await k0s.run(get, { env })).exitCode).toBe(0);
       for (let time = 0; time < 2; time += 1) {
-        const ran = await k0s.run(["kubectl", "delete", "etcdmembers.etcd.k0sproject.io", "c1", ...gone], { env });
-        expect(ran.exitCode).toBe(0);
+        const result = await k0s.run(["kubectl", "delete", "etcdmembers.etcd.k0sproject.io", "c1", ...gone], { env });
+        expect(result.exitCode).toBe(0);
       }
       const found = await k0s.run(get, { env });
       expect(found.stderr).toContain("NotFound");
-      expect(await ask(await token("controller"), { node: "c1" })).toBe("free");
+      expect(await checkJoin(await token("controller"), { node: "c1" })).toBe("free");
     },
   );
 
-  testNeeding(["the stand-in"], "a Node that was deleted stays away until the kubelet starts again", async () => {
+  testNeeding(["the stand-in"], "a deleted Node is not recreated until the kubelet restarts", async () => {
     const readText: typeof host.files.readText = (path, options) => host.files.readText(k0s.host(path), options);
     const node = { ...host, files: { ...host.files, readText } };
     const membership = (): Promise<string | undefined> =>
-      askMembership({ ...node, http: (request) => host.http({ ...request, url: here(request.url) }) }, "w1");
-    // The admin's kubeconfig, which a controller's kubelet has here, says localhost.
-    const here = (url: string): string => url.replace("localhost", address);
+      askMembership({ ...node, http: (request) => host.http({ ...request, url: toOwnAddress(request.url) }) }, "w1");
+    // Here a controller's kubelet uses the admin kubeconfig, which points to localhost.
+    const toOwnAddress = (url: string): string => url.replace("localhost", address);
     expect(await membership()).toBe("known");
     await k0s.run(["kubectl", "delete", "node", "w1"], { env });
     expect(await membership()).toBe("deleted");
@@ -132,7 +137,7 @@ describe("with a join token", () => {
     await until("the node", async () => (await membership()) === "known");
   });
 
-  testNeeding(["the stand-in"], "a worker's finds out from a controller that does not lead, too", async () => {
+  testNeeding(["the stand-in"], "a worker token can also query a follower", async () => {
     const second = `127.9.${process.pid % 250}.2`;
     const follower = await openProgram();
     try {
@@ -142,7 +147,7 @@ describe("with a join token", () => {
       };
       follower.write(CONFIG, stringify({ apiVersion: "k0s.k0sproject.io/v1beta1", kind: "ClusterConfig", spec }));
       follower.write("/etc/k0s/token", await token("controller"));
-      const its = { env: { K0S_SIM_API: `https://${second}:6443` } };
+      const followerOptions = { env: { K0S_SIM_API: `https://${second}:6443` } };
       follower.start([
         "controller",
         "--config",
@@ -151,15 +156,15 @@ describe("with a join token", () => {
         "--token-file",
         "/etc/k0s/token",
       ]);
-      const given = await until("a token of it", async () => {
-        const made = await follower.run(["token", "create", "--role", "worker"], its);
-        return made.exitCode === 0 && made.stdout.trim();
+      const joinToken = await until("a token of it", async () => {
+        const created = await follower.run(["token", "create", "--role", "worker"], followerOptions);
+        return created.exitCode === 0 && created.stdout.trim();
       });
-      expect(readJoinToken(given)?.server).toContain(second);
-      // A follower of the stand-in knows half a second later what was written.
+      expect(readJoinToken(joinToken)?.server).toContain(second);
+      // A follower in the simulator sees a write half a second later.
       const answer = await until("it knows its token", async () => {
-        const said = await ask(given, { node: "w1" });
-        return !said.includes("(401)") && said;
+        const verdict = await checkJoin(joinToken, { node: "w1" });
+        return !verdict.includes("(401)") && verdict;
       });
       expect(answer).toContain("the cluster has a node 'w1' already: machine 0123");
     } finally {

@@ -1,5 +1,5 @@
 // budget: 240 s
-/** The program as it is on a node, asked over its socket: the gate by the cases, and fifty operators at once. */
+/** Tests the real daemon over its socket: the apply gate against every diff case, and fifty concurrent operators. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
@@ -7,7 +7,7 @@ import { recordBaseline } from "../support/in-service.ts";
 import { k0sOf, readDiffCases, verdictOf, wantedOf } from "../support/diff-cases.ts";
 import { type LiveProgram, startProgram } from "../support/live-program.ts";
 
-// The program starts beside whatever else this machine does.
+// The daemon may have to start on a loaded machine.
 setDefaultTimeout(120_000);
 
 const FIRST = "role: single\nnode: {name: n1}\n";
@@ -20,34 +20,34 @@ afterAll(async () => {
   expect(await corium.stop()).toBe(0);
 });
 
-for (const one of readDiffCases()) {
-  test(`diff through the API: ${one.name}`, async () => {
-    recordBaseline(corium.state, one.baseline, { atMs: Date.now(), ...k0sOf(one) });
-    const { document } = parseDocument(one.proposal, { nowMs: Date.now() });
-    // Where there may be other controllers a node alone takes no cluster content.
+for (const testCase of readDiffCases()) {
+  test(`diff through the API: ${testCase.name}`, async () => {
+    recordBaseline(corium.state, testCase.baseline, { atMs: Date.now(), ...k0sOf(testCase) });
+    const { document } = parseDocument(testCase.proposal, { nowMs: Date.now() });
+    // If the cluster may have other controllers, a node accepts cluster-wide changes only in a coordinated apply.
     const coordinated = document !== undefined && mayBeSeveral(document);
-    const body = { document: one.proposal, ...(coordinated ? { coordinated } : {}) };
+    const body = { document: testCase.proposal, ...(coordinated ? { coordinated } : {}) };
     const before = corium.state.baseline.get();
-    expect(verdictOf(await corium.post("/v1/config?dryRun=true", body))).toEqual(wantedOf(one));
+    expect(verdictOf(await corium.post("/v1/config?dryRun=true", body))).toEqual(wantedOf(testCase));
     expect([corium.state.baseline.get(), corium.state.operations.list()]).toEqual([before, []]);
   });
 }
 
-test("fifty apply at once: one wins, the others are told that they came too late, and the audit holds all fifty", async () => {
+test("of fifty concurrent applies, one wins, the others get a conflict, and the audit log records all fifty", async () => {
   recordBaseline(corium.state, FIRST);
   const document = (keep: number): string => `${FIRST}backup: {enabled: true, keep: ${keep}}\n`;
   const { etag = "" } = await corium.post("/v1/config?dryRun=true", { document: document(1) });
   const audited = async (): Promise<readonly unknown[]> =>
     (await corium.lines("/v1/audit")).filter(({ route }) => route === "POST /v1/config").map(({ status }) => status);
   const before = (await audited()).length;
-  const answers = await Promise.all(
-    Array.from({ length: 50 }, (_, at) =>
-      corium.post("/v1/config", { document: document(at + 1) }, { "If-Match": etag }),
+  const responses = await Promise.all(
+    Array.from({ length: 50 }, (_, index) =>
+      corium.post("/v1/config", { document: document(index + 1) }, { "If-Match": etag }),
     ),
   );
-  const winners = answers.flatMap(({ status }, at) => (status === 200 ? [at] : []));
+  const winners = responses.flatMap(({ status }, index) => (status === 200 ? [index] : []));
   expect(winners).toHaveLength(1);
-  expect(answers.filter(({ status }) => status === 409 || status === 412)).toHaveLength(49);
+  expect(responses.filter(({ status }) => status === 409 || status === 412)).toHaveLength(49);
   const baseline = corium.state.baseline.get();
   expect(baseline?.document.text).toBe(document((winners[0] ?? 0) + 1));
   expect(await Bun.file(`${corium.stateDir}/config.yaml`).text()).toBe(baseline?.document.text ?? "");
@@ -57,5 +57,5 @@ test("fifty apply at once: one wins, the others are told that they came too late
     Map.groupBy(all, String)
       .entries()
       .map(([status, { length }]) => `${status}: ${length}`);
-  expect([...counted(statuses)].toSorted()).toEqual([...counted(answers.map(({ status }) => status))].toSorted());
+  expect([...counted(statuses)].toSorted()).toEqual([...counted(responses.map(({ status }) => status))].toSorted());
 });

@@ -1,6 +1,7 @@
 /**
- * A whole machine on the loopback, from before its first boot: bootstrap, routes and database are the program's own, files
- * and the stand-in for k0s are real below the folder that stands for `/`, and systemd and the network card are this process.
+ * A complete test machine on loopback, starting before its first boot. Bootstrap, routes and database are the
+ * production code. The files and the k0s simulator are real, below a directory that acts as `/`. This process fakes
+ * systemd and the network interface.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { findDocument } from "../../config/find-document.ts";
@@ -27,49 +28,52 @@ export interface Machine extends Controller {
   readonly host: Host;
   readonly state: State;
   readonly api: FakeApi;
-  /** With the document that it has, or with this one. Throws what it says when it fails. */
+  /** Runs the first boot with the given document, or with the existing one. On failure it throws the bootstrap log. */
   readonly firstBoot: (document?: string) => Promise<void>;
   readonly switchOff: () => Promise<unknown>;
-  /** k0s is started, and not waited for. */
+  /** Starts k0s without waiting for it. */
   readonly switchOn: () => Promise<unknown>;
 }
 
 const UNIT = "k0scontroller.service";
 const paths = nodePaths();
 
-/** A controller's k0s.yaml is the machine's from here on. Opened again, it is as after a reset, if its data was removed. */
+/**
+ * Turns a controller into a complete machine, which manages its k0s.yaml from then on. Opening it again after removing
+ * its data simulates a reset.
+ */
 export async function openMachine(controller: Controller): Promise<Machine> {
   const { k0s, address } = controller;
   k0s.write("/proc/meminfo", "MemTotal: 4000000 kB\n");
   k0s.write("/sys/fs/cgroup/cgroup.controllers", "cpu\n");
   k0s.write("/run/systemd/timesync/synchronized", "");
   k0s.write("/etc/machine-id", Buffer.from(address.padEnd(16)).toString("hex"));
-  const card = {
+  const networkInterface = {
     ifname: "eth0",
     flags: ["UP"],
     addr_info: [{ family: "inet", local: address, prefixlen: 8, scope: "global" }],
   };
   const unit = k0s.host(unitFile("k0scontroller"));
   const own = unitOf(k0s, () => /^ExecStart=\S+ (.*)$/m.exec(readFileSync(unit, "utf8"))?.[1]?.split(" ") ?? []);
-  /** With the condition that its unit has (iso/rootfs/usr/lib/corium/may-start). */
+  /** Starts k0s under the same condition as the real unit (iso/rootfs/usr/lib/corium/may-start). */
   const start: Host["systemd"]["start"] = async (name) => {
-    const isThere = (path: string): boolean => existsSync(k0s.host(path));
-    if (isThere(peersPath(paths))) await greetPeers({ host, paths, state });
-    return isThere(stoodDownPath(paths)) ? ok(undefined) : own.systemd.start(name);
+    const exists = (path: string): boolean => existsSync(k0s.host(path));
+    if (exists(peersPath(paths))) await greetPeers({ host, paths, state });
+    return exists(stoodDownPath(paths)) ? ok(undefined) : own.systemd.start(name);
   };
   const restart: typeof start = async (name) => (name === UNIT ? own.systemd.restart(name) : ok(undefined));
   const systemd = { ...own.systemd, start, restart };
   const exec: Host["exec"] = async (request) => {
     const { argv, env } = request;
     if (argv[0] === K0S_BINARY) {
-      const ran = await run(k0s, { ...request, env: { ...env, K0S_SIM_API: `https://${address}:6443` } });
-      // The stand-in names itself by the place where the test has built it.
+      const result = await run(k0s, { ...request, env: { ...env, K0S_SIM_API: `https://${address}:6443` } });
+      // The simulator writes the path of its test build into the unit, so replace it with the real path.
       if (argv[1] === "install")
         writeFileSync(unit, readFileSync(unit, "utf8").replace(/^ExecStart=\S+/m, `ExecStart=${K0S_BINARY}`));
-      return ran;
+      return result;
     }
     if (argv[0] === "hostname") k0s.write("/proc/sys/kernel/hostname", `${argv[1]}\n`);
-    const stdout = argv[0] === "ip" ? JSON.stringify(argv.includes("addr") ? [card] : []) : "";
+    const stdout = argv[0] === "ip" ? JSON.stringify(argv.includes("addr") ? [networkInterface] : []) : "";
     return { argv, stdout, stderr: "", exitCode: 0, signal: null, timedOut: false, truncated: false, durationMs: 0 };
   };
   const host: Host = { ...realHost(), exec, files: filesBelow(k0s), large: largeFilesBelow(k0s), systemd };
@@ -85,12 +89,12 @@ export async function openMachine(controller: Controller): Promise<Machine> {
     switchOn: () => systemd.start(UNIT),
     async firstBoot(document) {
       if (document !== undefined) k0s.write(paths.config, document);
-      const said: string[] = [];
+      const logLines: string[] = [];
       const exitCode = await bootstrap({
         ...restore,
         boot,
         cmdline: "",
-        reporter: createReporter(host.files, paths.runDir, "bootstrap", (line) => void said.push(line)),
+        reporter: createReporter(host.files, paths.runDir, "bootstrap", (line) => void logLines.push(line)),
         findDocument: () => findDocument(host, { paths, boot, cmdline: "" }),
         executors: (ports) => ({
           ...nodeExecutors(ports),
@@ -102,7 +106,7 @@ export async function openMachine(controller: Controller): Promise<Machine> {
           throw new Error("a node that boots from disk installs nothing");
         },
       });
-      if (exitCode !== 0) throw new Error(said.join("\n"));
+      if (exitCode !== 0) throw new Error(logLines.join("\n"));
     },
   };
 }

@@ -1,6 +1,7 @@
 /**
- * A node in service over the k0s under test: the gate, the hand-over and the database are the program's own, files and
- * programs are real below the folder that stands for `/`, and systemd is this process, which starts and stops k0s.
+ * A bootstrapped node that runs the k0s under test. The apply gate, the handover and the database are the production
+ * code. Files and programs are real, below a directory that acts as `/`. This process plays systemd, starting and
+ * stopping k0s.
  */
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -27,7 +28,7 @@ export interface ContractNode {
   close(): Promise<void>;
 }
 
-/** `flags`: of `k0s controller`. The node runs `document` when this returns. */
+/** Starts a node that is already running `document`. `flags` are passed to `k0s controller`. */
 export async function openNode(k0s: Program, document: string, flags: readonly string[]): Promise<ContractNode> {
   const opened = openState({ database: join(k0s.directory, "corium.db"), marker: join(k0s.directory, "marker") });
   if (!opened.ok) throw new Error(opened.error.message);
@@ -77,26 +78,29 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
   };
 }
 
-/** The one program that these need. */
+/** Executes a Host exec request with the k0s under test, and throws for any other program. */
 export async function run(
   k0s: Program,
   { argv, stdin, env, timeoutMs = 60_000 }: Parameters<Host["exec"]>[0],
 ): Promise<ExecResult> {
   if (argv[0] !== "/usr/bin/k0s") throw new Error(`${argv.join(" ")} would run on this machine`);
-  const beganMs = performance.now();
+  const startMs = performance.now();
   const { exitCode, stdout, stderr } = await k0s.run(argv.slice(1), {
     timeoutMs,
     ...(typeof stdin === "string" || stdin instanceof Uint8Array ? { stdin } : {}),
     ...(typeof stdin === "object" && Symbol.asyncIterator in stdin ? { stdin: await collect(stdin) } : {}),
     ...(env === undefined ? {} : { env }),
   });
-  const durationMs = performance.now() - beganMs;
+  const durationMs = performance.now() - startMs;
   const timedOut = durationMs >= timeoutMs;
   const ended = { exitCode: timedOut ? null : exitCode, signal: timedOut ? "SIGTERM" : null, timedOut };
   return { argv, stdout, stderr, truncated: false, durationMs, ...ended };
 }
 
-/** As `journalctl --output=json` has what k0s says; the times are k0s's own, of whole seconds. */
+/**
+ * Returns the k0s log in the format of `journalctl --output=json`. The timestamps come from k0s and have one-second
+ * resolution.
+ */
 async function journal(systemd: Pick<Systemd, "journalTail">): Promise<ExecResult> {
   const lines = await systemd.journalTail("k0scontroller.service", 5_000);
   const entries = (lines.ok ? lines.value : []).map((line) => {
@@ -117,28 +121,31 @@ export const largeFilesBelow = (k0s: Program): Host["large"] => ({
 
 export function filesBelow(k0s: Program): Files {
   const real = realFiles();
-  const at = (path: string): string => k0s.host(path);
+  const resolvePath = (path: string): string => k0s.host(path);
   return {
-    read: (path, more) => real.read(at(path), more),
-    readChunks: (path, range) => real.readChunks(at(path), range),
-    readText: (path, more) => real.readText(at(path), more),
+    read: (path, more) => real.read(resolvePath(path), more),
+    readChunks: (path, range) => real.readChunks(resolvePath(path), range),
+    readText: (path, more) => real.readText(resolvePath(path), more),
     write: (path, content, how) => {
-      mkdirSync(dirname(at(path)), { recursive: true });
-      return real.write(at(path), content, how);
+      mkdirSync(dirname(resolvePath(path)), { recursive: true });
+      return real.write(resolvePath(path), content, how);
     },
-    remove: (path, more) => real.remove(at(path), more),
-    rename: (from, to) => real.rename(at(from), at(to)),
-    mkdir: (path, how) => real.mkdir(at(path), how),
-    list: (path) => real.list(at(path)),
-    stat: (path, more) => real.stat(at(path), more),
-    realpath: (path) => real.realpath(at(path)),
-    readlink: (path) => real.readlink(at(path)),
-    symlink: (target, path) => real.symlink(target.startsWith("/") ? at(target) : target, at(path)),
+    remove: (path, more) => real.remove(resolvePath(path), more),
+    rename: (from, to) => real.rename(resolvePath(from), resolvePath(to)),
+    mkdir: (path, how) => real.mkdir(resolvePath(path), how),
+    list: (path) => real.list(resolvePath(path)),
+    stat: (path, more) => real.stat(resolvePath(path), more),
+    realpath: (path) => real.realpath(resolvePath(path)),
+    readlink: (path) => real.readlink(resolvePath(path)),
+    symlink: (target, path) => real.symlink(target.startsWith("/") ? resolvePath(target) : target, resolvePath(path)),
     keep: async () => ok(undefined),
   };
 }
 
-/** `argvOf`: what k0s is started with, asked at each start. */
+/**
+ * Creates a fake systemd that starts and stops the k0s under test. `argvOf` is called on every start to get its
+ * arguments.
+ */
 export function unitOf(k0s: Program, argvOf: () => readonly string[]): { readonly systemd: Systemd } {
   let running: Running | undefined;
   let startedMs = 0;
@@ -152,7 +159,7 @@ export function unitOf(k0s: Program, argvOf: () => readonly string[]): { readonl
     running = undefined;
     return ok(undefined);
   };
-  const nothing = async () => ok(undefined);
+  const noop = async () => ok(undefined);
   const systemd: Systemd = {
     start,
     stop,
@@ -160,10 +167,10 @@ export function unitOf(k0s: Program, argvOf: () => readonly string[]): { readonl
       await stop();
       return start();
     },
-    daemonReload: nothing,
-    enable: nothing,
-    disable: nothing,
-    resetFailed: nothing,
+    daemonReload: noop,
+    enable: noop,
+    disable: noop,
+    resetFailed: noop,
     status: async () =>
       ok({
         loadState: "loaded",

@@ -1,7 +1,7 @@
 /**
- * The k0s under test: `K0S=/path bun test test/contract` takes a real one, otherwise the stand-in is built. The tests
- * are the same. The stand-in runs below a folder that stands for `/`; a real one, where root starts it, in a mount
- * namespace that has folders of the test where k0s writes, and a systemctl that does nothing.
+ * Provides the k0s under test. `K0S=/path bun test test/contract` uses a real k0s; otherwise the simulator is built.
+ * The tests are the same for both. The simulator runs below a directory that acts as `/`. When run as root, a real k0s
+ * gets a mount namespace with per-test directories wherever it writes, and a no-op systemctl.
  */
 import { closeSync, cpSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,7 +15,7 @@ export interface Ran {
 }
 
 export interface RunOptions {
-  /** A file of this machine that gets the standard output too, byte for byte. */
+  /** A local file that also receives the raw standard output. */
   readonly outputPath?: string;
   readonly stdin?: string | Uint8Array;
   readonly env?: Readonly<Record<string, string>>;
@@ -25,16 +25,16 @@ export interface RunOptions {
 export interface Running {
   readonly pid: number;
   log(): Promise<string>;
-  /** SIGTERM, as systemd does; gives the exit status. */
+  /** Sends SIGTERM, as systemd does, and returns the exit status. */
   stop(): Promise<number>;
-  /** Until it ends by itself. */
+  /** Resolves with the exit status when the process exits. */
   readonly exited: Promise<number>;
 }
 
 export interface Program {
-  /** A fresh folder; for the stand-in it stands for `/`. */
+  /** A fresh temporary directory. The simulator uses it as `/`. */
   readonly directory: string;
-  /** A path of the host, where the test finds it. */
+  /** Translates a path as k0s sees it into the path where the test can access it. */
   host(path: string): string;
   write(path: string, content: string): void;
   run(argv: readonly string[], options?: RunOptions): Promise<Ran>;
@@ -44,40 +44,42 @@ export interface Program {
 
 export const isReal = process.env["K0S"] !== undefined;
 
-/** The folders that each test has for itself; the rest is the machine's. */
-const OWN_FOLDERS = ["/etc", "/opt", "/run", "/usr/libexec", "/var/lib"];
-const isApart = isReal && process.getuid?.() === 0 && Bun.which("unshare") !== null;
+/** The directories that are private to each test. All others are shared with the machine. */
+const PRIVATE_DIRECTORIES = ["/etc", "/opt", "/run", "/usr/libexec", "/var/lib"];
+const isIsolated = isReal && process.getuid?.() === 0 && Bun.which("unshare") !== null;
 
-function makeWorld(directory: string): void {
+function prepareIsolatedRoot(directory: string): void {
   cpSync("/etc", join(directory, "etc"), { recursive: true, verbatimSymlinks: true });
-  for (const folder of [...OWN_FOLDERS, "/run/systemd/system", "/bin"])
-    mkdirSync(join(directory, folder), { recursive: true });
+  for (const privateDir of [...PRIVATE_DIRECTORIES, "/run/systemd/system", "/bin"])
+    mkdirSync(join(directory, privateDir), { recursive: true });
   writeFileSync(join(directory, "bin/systemctl"), "#!/bin/sh\nexit 0\n", { mode: 0o755 });
 }
 
-/** The same process from `unshare` to k0s: signals reach it. */
-const apart = (directory: string, argv: readonly string[]): readonly string[] => [
+/** Wraps a command in a private mount namespace. Every step uses exec, so signals reach k0s. */
+const inMountNamespace = (directory: string, argv: readonly string[]): readonly string[] => [
   "unshare",
   "--mount",
   "--propagation",
   "private",
   "sh",
   "-ec",
-  `for folder in ${OWN_FOLDERS.join(" ")}; do mount --bind "$0$folder" $folder; done; exec "$@"`,
+  `for folder in ${PRIVATE_DIRECTORIES.join(" ")}; do mount --bind "$0$folder" $folder; done; exec "$@"`,
   directory,
   ...argv,
 ];
 
-/** What only a real one needs. */
+/** Returns the given test prerequisites for a real k0s, and none for the simulator. */
 export const realNeeds = (...needs: readonly string[]): readonly string[] => (isReal ? needs : []);
 
 let built: Promise<string> | undefined;
 
 async function programPath(): Promise<string> {
-  const given = process.env["K0S"];
-  const hidden = isApart ? OWN_FOLDERS.find((folder) => given?.startsWith(`${folder}/`)) : undefined;
-  if (hidden !== undefined) throw new Error(`K0S=${given}: each test has a ${hidden} of its own; put it elsewhere`);
-  if (given !== undefined) return given;
+  const realPath = process.env["K0S"];
+  const hidden = isIsolated
+    ? PRIVATE_DIRECTORIES.find((privateDir) => realPath?.startsWith(`${privateDir}/`))
+    : undefined;
+  if (hidden !== undefined) throw new Error(`K0S=${realPath}: each test has a ${hidden} of its own; put it elsewhere`);
+  if (realPath !== undefined) return realPath;
   built ??= (async () => {
     const directory = mkdtempSync(join(tmpdir(), "k0s-sim-"));
     process.on("exit", () => {
@@ -93,17 +95,18 @@ export async function openProgram(): Promise<Program> {
   const program = await programPath();
   const directory = mkdtempSync(join(tmpdir(), "k0s-contract-"));
   mkdirSync(join(directory, "etc/k0s/sim-faults"), { recursive: true });
-  // Its waits are as long as k0s's own otherwise.
+  // Speed up the simulator, which otherwise waits as long as real k0s does.
   writeFileSync(join(directory, "etc/k0s/sim-faults/speed"), "20");
-  if (isApart) makeWorld(directory);
+  if (isIsolated) prepareIsolatedRoot(directory);
   const running: Running[] = [];
-  const isOwn = (path: string): boolean => isApart && OWN_FOLDERS.some((folder) => path.startsWith(`${folder}/`));
+  const isOwn = (path: string): boolean =>
+    isIsolated && PRIVATE_DIRECTORIES.some((privateDir) => path.startsWith(`${privateDir}/`));
   const host = (path: string): string => (isReal && !isOwn(path) ? path : join(directory, path));
   const commandOf = (argv: readonly string[]): string[] => [
-    ...(isApart ? apart(directory, [program, ...argv]) : [program, ...argv]),
+    ...(isIsolated ? inMountNamespace(directory, [program, ...argv]) : [program, ...argv]),
   ];
   const environment = (extra: RunOptions["env"]): Record<string, string> => ({
-    PATH: `${isApart ? `${directory}/bin:` : ""}${process.env["PATH"] ?? ""}`,
+    PATH: `${isIsolated ? `${directory}/bin:` : ""}${process.env["PATH"] ?? ""}`,
     HOME: "/root",
     ...(isReal ? {} : { K0S_SIM_ROOT: directory, K0S_SIM_BUN: process.execPath }),
     ...extra,
@@ -123,7 +126,7 @@ export async function openProgram(): Promise<Program> {
         stdout: "pipe",
         stderr: "pipe",
         timeout: options.timeoutMs ?? 60_000,
-        // k0s may take no notice of anything less.
+        // k0s may ignore any weaker signal.
         killSignal: "SIGKILL",
       });
       const [stdout, stderr, exitCode] = await Promise.all([child.stdout.bytes(), child.stderr.text(), child.exited]);

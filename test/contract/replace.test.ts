@@ -1,5 +1,5 @@
 // budget: 300 s
-/** One of three controllers of the stand-in is gone for good, and a fourth takes its place. */
+/** Tests replacing one of three simulated controllers, which is permanently lost, with a fourth. */
 import { afterEach, expect } from "bun:test";
 import { findRemains, removeRemains } from "../../k0s/cluster/remove.ts";
 import { testNeeding } from "../runner/needs.ts";
@@ -11,7 +11,7 @@ afterEach(() => controllers.dispose(), 60_000);
 
 testNeeding(
   ["the stand-in"],
-  "the one that is silent is taken out, one at work is not, and another joins",
+  "a dead controller is removed, a live one is refused, and a replacement joins",
   async () => {
     const [a, b, c] = [await controllers.open(1), await controllers.open(2), await controllers.open(3)];
     await a.start();
@@ -24,8 +24,8 @@ testNeeding(
     await until("a leader", async () => (await a.kubectl("get", "--raw", "/readyz")).exitCode === 0);
 
     const host = hostOf(a);
-    const [atWork, gone] = await Promise.all([findRemains(host, "c2", true), findRemains(host, "c3", true)]);
-    expect(atWork).toMatchObject({ error: { code: "alive" } });
+    const [alive, gone] = await Promise.all([findRemains(host, "c2", true), findRemains(host, "c3", true)]);
+    expect(alive).toMatchObject({ error: { code: "alive" } });
     if (!gone.ok) throw new Error(gone.error.message);
     expect(await removeRemains(host, gone.value)).toMatchObject({ ok: true });
     await until("it has left", async () => (await b.members()).join() === "c1,c2");

@@ -1,5 +1,5 @@
 // budget: 900 s
-/** Three controllers, as processes of the stand-in: their backup is restored onto a fourth machine, and onto one of them. */
+/** Tests restoring the backup of three simulated controllers onto a fourth machine, and onto one of the three. */
 import { Database } from "bun:sqlite";
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -31,7 +31,7 @@ afterEach(async () => {
   await controllers.dispose();
 });
 
-/** On one host each has to be told its address and its name in etcd. */
+/** All controllers share one host, so each needs an explicit address and etcd name. */
 const documentOf = (name: string, { address }: Machine, token?: string): string =>
   JSON.stringify({
     role: "controller",
@@ -58,7 +58,7 @@ const portsOf = ({ host, state }: Machine) => ({
   document: () => documentReader(state)()?.document,
 });
 
-/** Its API on its own address, and the watch that makes it and others stand down. */
+/** Starts the machine's API on its own address, and the watcher that fences it and its peers. */
 async function serve(machine: Machine): Promise<StandDownWatcher> {
   const { host, state, api, address } = machine;
   const standDown = standDownWatcher(portsOf(machine));
@@ -76,7 +76,7 @@ async function isRunning({ host }: Machine): Promise<boolean> {
   return status.ok && isUp(status.value);
 }
 
-const untilItAnswers = (machine: Machine) =>
+const waitForApi = (machine: Machine) =>
   until("its cluster answers", async () => (await machine.kubectl("get", "nodes")).exitCode === 0);
 
 async function add(to: Machine, kind: "Namespace" | "Node", name: string): Promise<void> {
@@ -84,21 +84,27 @@ async function add(to: Machine, kind: "Namespace" | "Node", name: string): Promi
   expect((await to.kubectl("apply", "-f", to.k0s.host("/object.yaml"))).stderr).toBe("");
 }
 
-async function names(of: Machine, ...what: readonly string[]): Promise<readonly string[]> {
-  const { stdout } = await of.kubectl("get", ...what, "-o", "json");
+async function listNames(machine: Machine, ...what: readonly string[]): Promise<readonly string[]> {
+  const { stdout } = await machine.kubectl("get", ...what, "-o", "json");
   return (JSON.parse(stdout) as { items: { metadata: { name: string } }[] }).items.map(({ metadata }) => metadata.name);
 }
 
-const own = async (of: Machine): Promise<readonly string[]> =>
-  (await names(of, "namespaces")).filter((name) => name.startsWith("made-"));
+const listTestNamespaces = async (machine: Machine): Promise<readonly string[]> =>
+  (await listNames(machine, "namespaces")).filter((name) => name.startsWith("made-"));
 
-/** How many such objects are in its own datastore, which is what is backed up. Its API answers with the leader's. */
-function copiedBy({ k0s }: Machine, keyPattern: string): number {
+/**
+ * Counts the matching objects in the controller's own datastore, which is what a backup captures. Its API would return
+ * the leader's data.
+ */
+function countLocalObjects({ k0s }: Machine, keyPattern: string): number {
   using datastore = new Database(k0s.host(`/var/lib/k0s/${DATASTORES.etcd}`), { readonly: true });
   return datastore.query("SELECT key FROM objects WHERE key LIKE ?").all(keyPattern).length;
 }
 
-/** The backup is c2's, which joined. One namespace is older than it, and one is newer. */
+/**
+ * Creates three controllers and a backup of c2, which joined the cluster. One namespace is created before the backup
+ * and one after.
+ */
 async function threeWithBackup() {
   const all = [await open(1), await open(2), await open(3)] as const;
   const [a, b, c] = all;
@@ -108,7 +114,7 @@ async function threeWithBackup() {
   for (const name of ["c1", "c2", "c3", "w1"]) await add(a, "Node", name);
   await add(a, "Namespace", "made-before");
   const k0s = await until("c2 has all of it", async () => {
-    const isWhole = copiedBy(b, "etcdmembers%") === 3 && copiedBy(b, "%|made-before") === 1;
+    const isWhole = countLocalObjects(b, "etcdmembers%") === 3 && countLocalObjects(b, "%|made-before") === 1;
     if (!isWhole) return undefined;
     mkdirSync(b.k0s.host("/saved"));
     await b.k0s.run(["backup", "--save-path", "/saved"]);
@@ -120,7 +126,7 @@ async function threeWithBackup() {
       role: "controller",
       datastore: "etcd",
       cluster: { name: "shop", id: clusterIdOf(readFileSync(b.k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8")) },
-      controllers: all.map(({ address }, at) => ({ name: `c${at + 1}`, address, isSelf: at === 1 })),
+      controllers: all.map(({ address }, position) => ({ name: `c${position + 1}`, address, isSelf: position === 1 })),
       nodes: ["c1", "c2", "c3", "w1"],
     },
     { k0s, document: b.state.baseline.get()?.document.text ?? "" },
@@ -130,19 +136,19 @@ async function threeWithBackup() {
   return { a, b, c, backup };
 }
 
-/** What a reset leaves of it, claimed again with a token of `to`. */
-async function joinAnew(former: Machine, name: string, to: Machine): Promise<Machine> {
+/** Resets a stale controller and joins it again with a token from `to`. */
+async function resetAndRejoin(former: Machine, name: string, to: Machine): Promise<Machine> {
   await former.switchOff();
   expect((await former.k0s.run(["reset"])).exitCode).toBe(0);
   rmSync(former.k0s.host("/var/lib/corium"), { recursive: true });
-  const anew = await openMachine(former);
-  await anew.firstBoot(documentOf(name, anew, await to.token()));
-  return anew;
+  const rejoined = await openMachine(former);
+  await rejoined.firstBoot(documentOf(name, rejoined, await to.token()));
+  return rejoined;
 }
 
 testNeeding(
   NEEDS,
-  "onto another machine with another address: its objects are there, and two former controllers join again",
+  "restores onto a machine with a new address, and two stale controllers rejoin",
   async () => {
     const { a, b, c, backup } = await threeWithBackup();
     const d = await open(4);
@@ -155,10 +161,10 @@ testNeeding(
     expect((await askToRestore(d.api, backup, { document })).status).toBe(202);
     await d.firstBoot();
 
-    expect(await own(d)).toEqual(["made-before"]);
+    expect(await listTestNamespaces(d)).toEqual(["made-before"]);
     expect((await d.k0s.run(["etcd", "member-list"])).stdout).toBe(`{"members":{"c4":"https://${d.address}:2380"}}\n`);
-    const leases = await names(d, "leases", "-n", "kube-node-lease");
-    const objects = [...(await names(d, "nodes")), ...(await names(d, "etcdmembers")), ...leases];
+    const leases = await listNames(d, "leases", "-n", "kube-node-lease");
+    const objects = [...(await listNames(d, "nodes")), ...(await listNames(d, "etcdmembers")), ...leases];
     expect(objects.filter((name) => /c[123]|w\d/.test(name))).toEqual(["w1"]);
     expect(readdirSync(d.k0s.host("/run/corium"))).not.toContain("restore");
     expect(readdirSync(d.k0s.directory)).not.toContain("tmp");
@@ -171,12 +177,12 @@ testNeeding(
     expect(await troubles()).toEqual([expect.stringContaining(`cctl reset ${b.address} --destroy-cluster`)]);
     expect(d.state.events.last().filter(({ kind }) => kind === "former-controller")).toHaveLength(1);
 
-    const joined = [await joinAnew(b, "c2", d), await joinAnew(c, "c3", d)];
+    const joined = [await resetAndRejoin(b, "c2", d), await resetAndRejoin(c, "c3", d)];
     expect([await d.members(), await troubles()]).toEqual([["c2", "c3", "c4"], []]);
     await d.switchOff();
     for (const each of joined) {
-      await untilItAnswers(each);
-      expect(await own(each)).toEqual(["made-before"]);
+      await waitForApi(each);
+      expect(await listTestNamespaces(each)).toEqual(["made-before"]);
     }
   },
   280_000,
@@ -184,10 +190,10 @@ testNeeding(
 
 testNeeding(
   NEEDS,
-  "onto one of them, over its data: the other two, switched on together, start no k0s, and one joins anew",
+  "restores over an existing controller; the other two start no k0s when powered on together, and one rejoins",
   async () => {
     const { a, b, c, backup } = await threeWithBackup();
-    await until("c3 has all of it", async () => (await names(c, "nodes")).includes("w2"));
+    await until("c3 has all of it", async () => (await listNames(c, "nodes")).includes("w2"));
     const { answer } = await askToRestore(c.api, backup, { isDry: true });
     expect(answer.former.map(({ name, isAnswering }) => [name, isAnswering])).toEqual([
       ["c1", true],
@@ -203,7 +209,7 @@ testNeeding(
       );
     };
 
-    // k0s leaves the keys in its temporary folder then, and half of its work in its own.
+    // When the restore fails, k0s leaves the keys in its temporary directory and partial data in its data directory.
     c.k0s.write("/etc/k0s/sim-faults/restore-fails", "");
     const members = () => readFileSync(c.k0s.host("/var/lib/k0s/etcd/members.json"), "utf8");
     const before = members();
@@ -215,31 +221,37 @@ testNeeding(
     rmSync(c.k0s.host("/etc/k0s/sim-faults/restore-fails"));
 
     const ended = await restore();
-    expect([ended.failureReason, await own(c), await c.members()]).toEqual([undefined, ["made-before"], ["c3"]]);
+    expect([ended.failureReason, await listTestNamespaces(c), await c.members()]).toEqual([
+      undefined,
+      ["made-before"],
+      ["c3"],
+    ]);
 
     const restored = await serve(c);
     await Promise.all([a.switchOn(), b.switchOn()]);
     expect([await isRunning(a), await isRunning(b)]).toEqual([false, false]);
 
-    const anew = await joinAnew(a, "c1", c);
-    const joined = await serve(anew);
-    await peersWatcher(portsOf(anew)).round();
+    const rejoined = await resetAndRejoin(a, "c1", c);
+    const joined = await serve(rejoined);
+    await peersWatcher(portsOf(rejoined)).round();
     await restored.round();
     await joined.round();
-    await anew.switchOff();
-    await anew.switchOn();
-    await untilItAnswers(anew);
-    expect([await own(anew), joined.troubles()]).toEqual([["made-before"], []]);
+    await rejoined.switchOff();
+    await rejoined.switchOn();
+    await waitForApi(rejoined);
+    expect([await listTestNamespaces(rejoined), joined.troubles()]).toEqual([["made-before"], []]);
   },
   280_000,
 );
 
 testNeeding(
   NEEDS,
-  "an old cluster that runs when the restored node comes, from an address that it does not know, ends, and can be had back",
+  "an old cluster that is running is fenced by a restored node at an unknown address, and can be unfenced",
   async () => {
     const { a, b, c, backup } = await threeWithBackup();
-    await until("both have all of it", async () => [b, c].every((each) => copiedBy(each, "%|made-after") === 1));
+    await until("both have all of it", async () =>
+      [b, c].every((each) => countLocalObjects(each, "%|made-after") === 1),
+    );
     for (const each of [a, b, c]) await each.switchOff();
     const d = await open(4);
     await askToRestore(d.api, backup, { document: documentOf("c4", d) });
@@ -247,19 +259,23 @@ testNeeding(
     const former = [await serve(b), await serve(c)];
     const switchOnBoth = () => Promise.all([b.switchOn(), c.switchOn()]);
     await switchOnBoth();
-    await untilItAnswers(b);
+    await waitForApi(b);
 
     const restored = await serve(d);
     await restored.round();
     await Promise.all(former.map((each) => each.round()));
-    expect([await isRunning(b), await isRunning(c), await own(d)]).toEqual([false, false, ["made-before"]]);
+    expect([await isRunning(b), await isRunning(c), await listTestNamespaces(d)]).toEqual([
+      false,
+      false,
+      ["made-before"],
+    ]);
     await switchOnBoth();
     expect([await isRunning(b), await isRunning(c)]).toEqual([false, false]);
 
     for (const each of former) expect((await each.overrule("ann")).ok).toBe(true);
     for (const each of [restored, ...former]) await each.round();
-    await untilItAnswers(b);
-    expect((await own(b)).toSorted()).toEqual(["made-after", "made-before"]);
+    await waitForApi(b);
+    expect((await listTestNamespaces(b)).toSorted()).toEqual(["made-after", "made-before"]);
   },
   280_000,
 );

@@ -1,5 +1,8 @@
 // budget: 300 s
-/** A k0s that runs: status, tokens, objects, charts and stacks; see test/contract/program.ts for a real one. */
+/**
+ * Tests a running k0s: status, tokens, objects, charts and manifest stacks. See test/contract/program.ts for using a
+ * real k0s.
+ */
 import { afterEach, beforeEach, describe, expect } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -15,7 +18,7 @@ let config: { readonly spec: Record<string, Record<string, unknown>> };
 
 const needs = realNeeds("root");
 const CONFIG = "/etc/k0s/k0s.yaml";
-/** A build machine may have control groups version 1, which is refused at start. */
+/** A build machine may use cgroup v1, which the pre-flight checks reject. */
 const FLAGS = ["--ignore-pre-flight-checks"];
 
 beforeEach(async () => {
@@ -51,20 +54,20 @@ async function start(...flags: readonly string[]): Promise<Running> {
 }
 
 const json = async <T>(argv: readonly string[]): Promise<T> => {
-  const ran = await k0s.run(argv);
-  if (ran.exitCode !== 0) throw new Error(`${argv.join(" ")}: ${ran.stderr}`);
-  return JSON.parse(ran.stdout) as T;
+  const result = await k0s.run(argv);
+  if (result.exitCode !== 0) throw new Error(`${argv.join(" ")}: ${result.stderr}`);
+  return JSON.parse(result.stdout) as T;
 };
 const get = (...argv: readonly string[]): ReturnType<Program["run"]> => k0s.run(["kubectl", "get", ...argv]);
 
 function writeStack(stack: string, files: Readonly<Record<string, string>>): string {
-  const folder = k0s.host(`/var/lib/k0s/manifests/${stack}`);
-  mkdirSync(folder, { recursive: true });
+  const directory = k0s.host(`/var/lib/k0s/manifests/${stack}`);
+  mkdirSync(directory, { recursive: true });
   for (const [name, content] of Object.entries(files)) {
-    writeFileSync(`${folder}/${name}.tmp`, content);
-    renameSync(`${folder}/${name}.tmp`, `${folder}/${name}`);
+    writeFileSync(`${directory}/${name}.tmp`, content);
+    renameSync(`${directory}/${name}.tmp`, `${directory}/${name}`);
   }
-  return folder;
+  return directory;
 }
 const configMap = (name: string): string =>
   `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ${name}, namespace: default}\ndata: {a: b}\n`;
@@ -92,7 +95,7 @@ describe("status", () => {
       /^Version: .*\nProcess ID: \d+\nRole: controller\nWorkloads: true\nSingleNode: true\nKube-api probing successful: true\n/,
     );
   });
-  testNeeding(needs, "a controller without workload shows in no kubectl get nodes", async () => {
+  testNeeding(needs, "a controller without workloads is not listed by kubectl get nodes", async () => {
     await start();
     expect(await json<object>(["status", "-o", "json"])).toMatchObject({ Workloads: false, SingleNode: false });
     expect((await get("nodes")).stdout).toBe("");
@@ -110,9 +113,9 @@ describe("status", () => {
 describe("the API", () => {
   testNeeding(needs, "answers 401 to a caller without credentials, for /readyz and /version too", async () => {
     await start();
-    const ask = (path: string): Promise<Response> =>
+    const fetchApi = (path: string): Promise<Response> =>
       fetch(`https://127.0.0.1:${apiPort}${path}`, { tls: { rejectUnauthorized: false } });
-    for (const path of ["/readyz", "/version", "/api/v1/nodes"]) expect((await ask(path)).status).toBe(401);
+    for (const path of ["/readyz", "/version", "/api/v1/nodes"]) expect((await fetchApi(path)).status).toBe(401);
     expect(await json<object>(["kubectl", "get", "--raw", "/version"])).toMatchObject({ major: "1" });
     expect(await k0s.run(["kubectl", "get", "--raw", "/readyz"])).toMatchObject({ exitCode: 0, stdout: "ok" });
   });
@@ -131,7 +134,7 @@ describe("the API", () => {
     });
     expect(readdirSync(k0s.host("/opt/cni/bin")).length).toBeGreaterThan(0);
   });
-  testNeeding(["the stand-in"], "in a cluster of two families a kubelet needs an address of each", async () => {
+  testNeeding(["the stand-in"], "in a dual-stack cluster, the kubelet needs an address of each family", async () => {
     const dualStack = { enabled: true, IPv6podCIDR: "fd00:10:244::/108", IPv6serviceCIDR: "fd00:10:96::/108" };
     Object.assign(config.spec["network"] ?? {}, { dualStack });
     writeConfig();
@@ -144,7 +147,7 @@ describe("the API", () => {
     const types = "jsonpath={.items[0].status.addresses[*].address}";
     await until("both addresses", async () => (await get("nodes", "-o", types)).stdout.startsWith("10.0.0.1 fd00::1 "));
   });
-  testNeeding(needs, "what is not there is NotFound, what is not a type is said so", async () => {
+  testNeeding(needs, "reports a missing object as NotFound, and an unknown resource type as such", async () => {
     await start();
     const missing = await get("configmap", "none");
     expect(missing).toMatchObject({ exitCode: 1, stdout: "" });
@@ -164,10 +167,12 @@ describe("tokens", () => {
   testNeeding(needs, "are base64 of a gzipped kubeconfig for their role, and are listed per role", async () => {
     await start();
     for (const role of ["worker", "controller"]) {
-      const ran = await k0s.run(["token", "create", "--role", role, "--expiry", "1h"]);
-      expect(ran.exitCode).toBe(0);
-      expect(ran.stdout.trim().split("\n")).toHaveLength(1);
-      const decoded = parse(new TextDecoder().decode(Bun.gunzipSync(Buffer.from(ran.stdout, "base64")))) as TokenConfig;
+      const result = await k0s.run(["token", "create", "--role", role, "--expiry", "1h"]);
+      expect(result.exitCode).toBe(0);
+      expect(result.stdout.trim().split("\n")).toHaveLength(1);
+      const decoded = parse(
+        new TextDecoder().decode(Bun.gunzipSync(Buffer.from(result.stdout, "base64"))),
+      ) as TokenConfig;
       const port = role === "worker" ? apiPort : config.spec["api"]?.["k0sApiPort"];
       expect(decoded.clusters[0]?.cluster.server).toEndWith(`:${String(port)}`);
       expect(decoded.users[0]?.name).toBe(role === "worker" ? "kubelet-bootstrap" : "controller-bootstrap");
@@ -181,28 +186,30 @@ describe("tokens", () => {
   });
   testNeeding(needs, "list without a role is refused, whatever help says", async () => {
     await start();
-    const ran = await k0s.run(["token", "list"]);
-    expect(ran.exitCode).toBe(1);
-    expect(ran.stderr).toContain("unsupported role");
+    const result = await k0s.run(["token", "list"]);
+    expect(result.exitCode).toBe(1);
+    expect(result.stderr).toContain("unsupported role");
   });
   testNeeding(needs, "of a single node are refused", async () => {
     await start("--single");
-    const ran = await k0s.run(["token", "create"]);
-    expect(ran).toMatchObject({ exitCode: 1, stdout: "" });
+    const result = await k0s.run(["token", "create"]);
+    expect(result).toMatchObject({ exitCode: 1, stdout: "" });
   });
   testNeeding(needs, "a token that was invalidated is 401 of the join API", async () => {
     await start();
-    const ran = await k0s.run(["token", "create", "--role", "controller"]);
-    const decoded = parse(new TextDecoder().decode(Bun.gunzipSync(Buffer.from(ran.stdout, "base64")))) as TokenConfig;
+    const result = await k0s.run(["token", "create", "--role", "controller"]);
+    const decoded = parse(
+      new TextDecoder().decode(Bun.gunzipSync(Buffer.from(result.stdout, "base64"))),
+    ) as TokenConfig;
     const token = decoded.users[0]?.user.token ?? "";
-    const ask = (): Promise<Response> =>
+    const fetchApi = (): Promise<Response> =>
       fetch(`https://127.0.0.1:${String(config.spec["api"]?.["k0sApiPort"])}/v1beta1/ca`, {
         headers: { authorization: `Bearer ${token}` },
         tls: { rejectUnauthorized: false },
       });
-    expect((await ask()).status).toBe(200);
+    expect((await fetchApi()).status).toBe(200);
     await k0s.run(["token", "invalidate", token.split(".")[0] ?? ""]);
-    expect((await ask()).status).toBe(401);
+    expect((await fetchApi()).status).toBe(401);
   });
 });
 
@@ -239,7 +246,7 @@ describe("charts", () => {
       );
       expect((await get("configmap", "web-release", "-n", "apps")).exitCode).toBe(0);
       setCharts("db");
-      // The file alone changes nothing: the configuration is read at the start.
+      // Changing the file has no effect, because k0s reads its config only at startup.
       await Bun.sleep(1500);
       expect(await charts()).toContain("addon-chart-web");
       await running.stop();
@@ -264,8 +271,8 @@ describe("charts", () => {
     setCharts("web");
     await start();
     await until("web", async () => (await get("configmap", "web-release", "-n", "apps")).exitCode === 0);
-    const ran = await k0s.run(["kubectl", "delete", "chart", "-n", "kube-system", "k0s-addon-chart-web"]);
-    expect(ran.stdout).toBe('chart.helm.k0sproject.io "k0s-addon-chart-web" deleted\n');
+    const result = await k0s.run(["kubectl", "delete", "chart", "-n", "kube-system", "k0s-addon-chart-web"]);
+    expect(result.stdout).toBe('chart.helm.k0sproject.io "k0s-addon-chart-web" deleted\n');
     expect((await get("chart", "k0s-addon-chart-web", "-n", "kube-system")).stderr).toContain("NotFound");
     expect((await get("configmap", "web-release", "-n", "apps")).exitCode).toBe(1);
   });
@@ -278,7 +285,11 @@ interface ChartList {
 describe("stacks of manifests", () => {
   testNeeding(needs, "are applied, labelled, and pruned when a file goes while k0s runs", async () => {
     await start();
-    const folder = writeStack("site", { "a.yaml": configMap("a"), "b.yaml": configMap("b"), "c.yml": configMap("c") });
+    const directory = writeStack("site", {
+      "a.yaml": configMap("a"),
+      "b.yaml": configMap("b"),
+      "c.yml": configMap("c"),
+    });
     await until("a and b", async () => (await exists("a")) && (await exists("b")));
     expect(await exists("c")).toBe(false);
     const label = await get(
@@ -290,25 +301,25 @@ describe("stacks of manifests", () => {
       "jsonpath={.metadata.labels.k0s\\.k0sproject\\.io/stack}",
     );
     expect(label.stdout).toBe("site");
-    rmSync(`${folder}/b.yaml`);
+    rmSync(`${directory}/b.yaml`);
     await until("b is pruned", async () => !(await exists("b")));
     expect(await exists("a")).toBe(true);
   });
-  testNeeding(needs, "whose folder goes while k0s is stopped leave their objects behind", async () => {
+  testNeeding(needs, "keep their objects if the directory is removed while k0s is stopped", async () => {
     const running = await start();
-    const folder = writeStack("site", { "a.yaml": configMap("a") });
+    const directory = writeStack("site", { "a.yaml": configMap("a") });
     await until("a", () => exists("a"));
     await running.stop();
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
     await start();
     await Bun.sleep(2500);
     expect(await exists("a")).toBe(true);
   });
-  testNeeding(needs, "whose folder goes while k0s runs lose them", async () => {
+  testNeeding(needs, "lose their objects if the directory is removed while k0s runs", async () => {
     await start();
-    const folder = writeStack("site", { "a.yaml": configMap("a") });
+    const directory = writeStack("site", { "a.yaml": configMap("a") });
     await until("a", () => exists("a"));
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
     await until("a is gone", async () => !(await exists("a")));
   });
   testNeeding(needs, "with a broken file fail alone, and prune nothing", async () => {
@@ -322,10 +333,10 @@ describe("stacks of manifests", () => {
     await Bun.sleep(1500);
     expect(await exists("a")).toBe(true);
   });
-  testNeeding(needs, "of reserved names are ignored, and say so in a file", async () => {
+  testNeeding(needs, "with reserved names are ignored, with a note in ignored.txt", async () => {
     await start();
-    const folder = writeStack("helm", { "a.yaml": configMap("reserved") });
-    await until("ignored.txt", () => Promise.resolve(existsSync(`${folder}/ignored.txt`)));
+    const directory = writeStack("helm", { "a.yaml": configMap("reserved") });
+    await until("ignored.txt", () => Promise.resolve(existsSync(`${directory}/ignored.txt`)));
     expect(await exists("reserved")).toBe(false);
   });
   testNeeding(needs, "do not put back what was deleted by hand", async () => {
@@ -338,14 +349,14 @@ describe("stacks of manifests", () => {
   });
 });
 
-describe("faults that tests switch on in the stand-in", () => {
+describe("fault injection in the simulator", () => {
   testNeeding(["the stand-in"], "restart-loop: each start exits 1", async () => {
     k0s.write("/etc/k0s/sim-faults/restart-loop", "");
     const running = k0s.start(["controller", "--config", CONFIG, ...FLAGS]);
     expect(await running.exited).toBe(1);
     expect(await running.log()).toContain("Error: failed to start");
   });
-  testNeeding(["the stand-in"], "hang-status: the caller's timeout decides", async () => {
+  testNeeding(["the stand-in"], "hang-status: k0s status hangs until the caller times out", async () => {
     await start();
     k0s.write("/etc/k0s/sim-faults/hang-status", "");
     expect((await k0s.run(["status"], { timeoutMs: 1500 })).exitCode).not.toBe(0);
@@ -362,22 +373,22 @@ describe("faults that tests switch on in the stand-in", () => {
 });
 
 describe("reset", () => {
-  testNeeding(needs, "takes data, unit and run folder away and leaves /etc/k0s", async () => {
+  testNeeding(needs, "removes the data directory and keeps /etc/k0s", async () => {
     const running = await start();
     await running.stop();
-    const ran = await k0s.run(["reset"]);
-    expect(ran.exitCode).toBe(0);
+    const result = await k0s.run(["reset"]);
+    expect(result.exitCode).toBe(0);
     expect(existsSync(k0s.host("/var/lib/k0s"))).toBe(false);
     expect(existsSync(k0s.host(CONFIG))).toBe(true);
   });
-  testNeeding(["the stand-in"], "one that failed has deleted its data, and fails again for what it left", async () => {
+  testNeeding(["the stand-in"], "deletes the data even when it fails, and fails again on the leftovers", async () => {
     k0s.write("/etc/k0s/sim-faults/reset-busy", "");
     k0s.write("/run/k0s/containerd/left", "");
     k0s.write("/var/lib/k0s/left", "");
     for (const time of ["first", "second"]) {
-      const ran = await k0s.run(["reset"]);
-      expect([time, ran.exitCode]).toEqual([time, 1]);
-      expect(ran.stderr).toContain("/run/k0s/containerd: device or resource busy");
+      const result = await k0s.run(["reset"]);
+      expect([time, result.exitCode]).toEqual([time, 1]);
+      expect(result.stderr).toContain("/run/k0s/containerd: device or resource busy");
       expect(existsSync(k0s.host("/var/lib/k0s"))).toBe(false);
       expect(existsSync(k0s.host("/run/k0s/containerd/left"))).toBe(true);
     }

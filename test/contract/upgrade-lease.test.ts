@@ -1,5 +1,5 @@
 // budget: 240 s
-/** The Lease of upgrades and the signs of life, among three controllers of the stand-in. */
+/** Tests the upgrade Lease and the liveness checks among three simulated controllers. */
 import { afterEach, expect } from "bun:test";
 import { releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
 import { maySpareController } from "../../k0s/cluster/spare.ts";
@@ -12,7 +12,7 @@ afterEach(() => controllers.dispose());
 
 testNeeding(
   ["the stand-in"],
-  "the Lease outlasts the controller that it was taken through, which the others can spare",
+  "the Lease survives the loss of the controller it was acquired through, and the others keep quorum",
   async () => {
     const [a, b, c] = [await controllers.open(1), await controllers.open(2), await controllers.open(3)];
     const first = await a.start();

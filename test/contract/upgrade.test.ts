@@ -1,7 +1,7 @@
 // budget: 420 s
 /**
- * Three controllers that an earlier release founded (test/released) boot this one, one after another: meanwhile their k0s.yaml
- * are not the same, and whoever leads writes what the cluster has once.
+ * Tests a rolling upgrade of three controllers that an earlier release created (test/released). Their k0s.yaml files
+ * differ during the upgrade, and the current leader writes the cluster-wide objects.
  */
 import { afterEach, expect } from "bun:test";
 import { parse } from "yaml";
@@ -15,7 +15,7 @@ import type { Running } from "./program.ts";
 const controllers = openControllers(11);
 afterEach(() => controllers.dispose());
 
-/** As the founder had it, and as it has it now. */
+/** Returns the founding controller's k0s.yaml before and after this release renders it again. */
 async function configs(): Promise<readonly [Config, Config]> {
   const node = switchOn("founder");
   const read = (): Config => parse(node.fake.text("/etc/k0s/k0s.yaml") ?? "") as Config;
@@ -26,7 +26,10 @@ async function configs(): Promise<readonly [Config, Config]> {
   return [before, after];
 }
 
-/** keepalived is for machines; the address that all share is here that of `shared`, which tokens lead to. */
+/**
+ * Adapts a config to loopback. keepalived needs real machines, so the address of `shared` replaces the virtual IP that
+ * tokens point to.
+ */
 function onLoopback({ spec, ...rest }: Config, shared: Controller): Config {
   const { controlPlaneLoadBalancing: _, ...network } = spec["network"] as Readonly<Record<string, unknown>>;
   const api = spec["api"] as Readonly<Record<string, unknown>>;
@@ -34,9 +37,9 @@ function onLoopback({ spec, ...rest }: Config, shared: Controller): Config {
   return { ...rest, spec: { ...spec, network, api: { ...api, ...external } } };
 }
 
-/** What helm has released, and how often; undefined while nobody answers. */
-async function releases(of: Controller): Promise<string | undefined> {
-  const { stdout, exitCode } = await of.kubectl("get", "charts", "-n", "kube-system", "-o", "json");
+/** Lists the Helm releases and their revisions, or returns undefined while the API does not respond. */
+async function releases(controller: Controller): Promise<string | undefined> {
+  const { stdout, exitCode } = await controller.kubectl("get", "charts", "-n", "kube-system", "-o", "json");
   if (exitCode !== 0) return undefined;
   const { items } = JSON.parse(stdout) as { readonly items: readonly Chart[] };
   const lines = items.map(({ metadata, status }) =>
@@ -57,27 +60,27 @@ testNeeding(
     const [before, after] = await configs();
     const all = [await controllers.open(1), await controllers.open(2), await controllers.open(3)] as const;
     const runs = new Map<Controller, Running>();
-    let given: string | undefined;
+    let joinToken: string | undefined;
     for (const each of all) {
       each.configure(onLoopback(before, all[0]));
-      runs.set(each, await each.start(given));
-      given ??= await all[0].token();
+      runs.set(each, await each.start(joinToken));
+      joinToken ??= await all[0].token();
       const count = runs.size;
       await until(`${count} members`, async () => (await all[0].members()).length === count);
     }
-    const made = await until("both releases", async () => {
+    const initialReleases = await until("both releases", async () => {
       const found = await releases(all[0]);
       return found?.includes("web 1.2.3") === true && found.includes("db 4.1.0") && found;
     });
     for (const each of all) {
       await runs.get(each)?.stop();
       for (const other of all.filter((one) => one !== each)) {
-        await until("the API of the others", async () => (await releases(other)) === made);
+        await until("the API of the others", async () => (await releases(other)) === initialReleases);
       }
       each.configure(onLoopback(after, all[0]));
       runs.set(each, await each.start());
       await until("all members", async () => (await each.members()).join() === "c1,c2,c3");
-      await until("the same releases", async () => (await releases(each)) === made);
+      await until("the same releases", async () => (await releases(each)) === initialReleases);
     }
   },
   300_000,

@@ -1,4 +1,7 @@
-/** Everything that makes a disk hold data, put on a device by the tool that makes it, or byte by byte (imprint.ts). */
+/**
+ * A catalog of everything that counts as data on a disk. Each entry is written by its real tool, or byte by byte
+ * (signatures.ts).
+ */
 import { spawnSync } from "node:child_process";
 import { closeSync, fsyncSync, openSync, writeSync } from "node:fs";
 import { mdSuperblock, mdSuperblockOffset } from "../qemu/harness/md-superblock.ts";
@@ -8,9 +11,9 @@ import type { LoopDevice } from "./loop-device.ts";
 import { sh } from "./loop-device.ts";
 
 export interface Content {
-  /** What the refusal must name: the type, as wipefs and blkid call it. */
+  /** The signature types that the refusal must name, as wipefs and blkid report them. */
   readonly types: readonly string[];
-  /** Default 24. */
+  /** The disk size to use. The default is 24 MiB. */
   readonly sizeMib?: number;
   /** Programs that this machine may lack. */
   readonly needs?: readonly string[];
@@ -19,7 +22,7 @@ export interface Content {
 
 const MIB = 1024 * 1024;
 
-/** Through the device node, so that the next reader sees it. */
+/** Writes signature bytes through the device node, so that the next reader sees them. */
 export function imprint(path: string, sizeBytes: number, imprints: readonly Imprint[]): void {
   const file = openSync(path, "r+");
   for (const { offset, bytes } of imprints)
@@ -28,7 +31,7 @@ export function imprint(path: string, sizeBytes: number, imprints: readonly Impr
   closeSync(file);
 }
 
-const printed =
+const fromBytes =
   (types: readonly string[], bytesOf: (sizeBytes: number) => readonly Imprint[]) =>
   (sizeMib = 24): Content => ({
     types,
@@ -36,7 +39,7 @@ const printed =
     make: ({ path }, sizeBytes) => imprint(path, sizeBytes, bytesOf(sizeBytes)),
   });
 
-const tool = (types: readonly string[], ...argv: readonly string[]): Content => ({
+const fromTool = (types: readonly string[], ...argv: readonly string[]): Content => ({
   types,
   needs: [argv[0] ?? ""],
   make: ({ path }) => void sh(...argv, path),
@@ -51,15 +54,17 @@ const mdMember = (version: "1.0" | "1.1" | "1.2"): Content => ({
   },
 });
 
-/** `label: gpt` and one line for each partition. */
+/** Writes a partition table with sfdisk. `lines` has one entry per partition. */
 function partition(path: string, label: "gpt" | "dos", ...lines: readonly string[]): void {
-  const ran = spawnSync("sfdisk", ["--quiet", path], { input: [`label: ${label}`, ...lines, ""].join("\n") });
-  if (ran.status !== 0) throw new Error(`sfdisk: ${String(ran.stderr)}`);
-  // A kernel that reads no tables by itself is told by partx what is in this one.
+  const result = spawnSync("sfdisk", ["--quiet", path], { input: [`label: ${label}`, ...lines, ""].join("\n") });
+  if (result.status !== 0) throw new Error(`sfdisk: ${String(result.stderr)}`);
+  // partx registers the partitions on kernels that do not read partition tables themselves.
   spawnSync("partx", ["--update", path]);
 }
 
-/** ZFS lives on nothing smaller than 64 MiB, and libblkid looks for it on nothing smaller. */
+/**
+ * Puts content in an 80 MiB partition. ZFS needs at least 64 MiB, and libblkid does not look for it on smaller devices.
+ */
 function inPartition(types: readonly string[], fill: (path: string, sizeBytes: number) => void): Content {
   return {
     types,
@@ -73,24 +78,24 @@ function inPartition(types: readonly string[], fill: (path: string, sizeBytes: n
   };
 }
 
-/** As cryptsetup makes it, at next to no cost. */
+/** Formats the device with the real cryptsetup, using the cheapest key derivation. */
 function encrypt(path: string): void {
   const cost = ["--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000"];
   const argv = ["-q", "luksFormat", "--type", "luks2", ...cost, path, "-"];
-  const ran = spawnSync("cryptsetup", argv, { input: "throw-away" });
-  if (ran.status !== 0) throw new Error(`cryptsetup: ${String(ran.stderr)}`);
+  const result = spawnSync("cryptsetup", argv, { input: "throw-away" });
+  if (result.status !== 0) throw new Error(`cryptsetup: ${String(result.stderr)}`);
 }
 
 const zero = (path: string, countMib: number): void =>
   void sh("dd", "if=/dev/zero", `of=${path}`, "bs=1M", `count=${countMib}`, "conv=notrunc,fsync");
 
 export const contents: Readonly<Record<string, Content>> = {
-  ext4: tool(["ext4"], "mkfs.ext4", "-q", "-F", "-L", "photos"),
-  xfs: { ...tool(["xfs"], "mkfs.xfs", "-q", "-f"), sizeMib: 320 },
-  btrfs: printed(["btrfs"], btrfs)(128),
-  FAT: tool(["vfat"], "mkfs.vfat", "-n", "CAMERA"),
-  NTFS: printed(["ntfs"], ntfs)(),
-  swap: tool(["swap"], "mkswap", "-q"),
+  ext4: fromTool(["ext4"], "mkfs.ext4", "-q", "-F", "-L", "photos"),
+  xfs: { ...fromTool(["xfs"], "mkfs.xfs", "-q", "-f"), sizeMib: 320 },
+  btrfs: fromBytes(["btrfs"], btrfs)(128),
+  FAT: fromTool(["vfat"], "mkfs.vfat", "-n", "CAMERA"),
+  NTFS: fromBytes(["ntfs"], ntfs)(),
+  swap: fromTool(["swap"], "mkswap", "-q"),
   "swap of a hibernated system": {
     types: ["swsuspend"],
     needs: ["mkswap"],
@@ -99,9 +104,9 @@ export const contents: Readonly<Record<string, Content>> = {
       imprint(path, sizeBytes, [{ offset: 4096 - 10, bytes: new TextEncoder().encode("S1SUSPEND\0") }]);
     },
   },
-  "a physical volume of LVM": printed(["LVM2_member"], lvmMember)(),
-  "LUKS 1": printed(["crypto_LUKS"], () => luks(1))(),
-  "LUKS 2": printed(["crypto_LUKS"], () => luks(2))(),
+  "a physical volume of LVM": fromBytes(["LVM2_member"], lvmMember)(),
+  "LUKS 1": fromBytes(["crypto_LUKS"], () => luks(1))(),
+  "LUKS 2": fromBytes(["crypto_LUKS"], () => luks(2))(),
   "LUKS 2 as cryptsetup makes it": { types: ["crypto_LUKS"], needs: ["cryptsetup"], make: ({ path }) => encrypt(path) },
   "LUKS 2 of which only the second header is left": {
     types: ["crypto_LUKS"],
@@ -111,7 +116,7 @@ export const contents: Readonly<Record<string, Content>> = {
       imprint(path, sizeBytes, [{ offset: 0, bytes: new Uint8Array(16_384) }]);
     },
   },
-  "a member of an md 0.90 array": printed(["linux_raid_member"], md090)(),
+  "a member of an md 0.90 array": fromBytes(["linux_raid_member"], md090)(),
   "a member of an md 1.0 array": mdMember("1.0"),
   "a member of an md 1.1 array": mdMember("1.1"),
   "a member of an md 1.2 array": mdMember("1.2"),
@@ -123,12 +128,12 @@ export const contents: Readonly<Record<string, Content>> = {
       mdMember("1.0").make(device, sizeBytes);
     },
   },
-  "a member of a DDF container": printed(["ddf_raid_member"], ddf)(),
-  "ATA-RAID of Intel": printed(["isw_raid_member"], ataRaid.isw)(),
-  "ATA-RAID of LSI": printed(["lsi_mega_raid_member"], ataRaid.lsi)(),
-  "ATA-RAID of Promise": printed(["promise_fasttrack_raid_member"], ataRaid.promise)(),
-  "all four labels of ZFS": printed(["zfs_member"], (size) => zfsLabels(size, ["L0", "L1", "L2", "L3"]))(64),
-  "labels of ZFS at the end only": printed(["zfs_member"], (size) => zfsLabels(size, ["L2", "L3"]))(64),
+  "a member of a DDF container": fromBytes(["ddf_raid_member"], ddf)(),
+  "ATA-RAID of Intel": fromBytes(["isw_raid_member"], ataRaid.isw)(),
+  "ATA-RAID of LSI": fromBytes(["lsi_mega_raid_member"], ataRaid.lsi)(),
+  "ATA-RAID of Promise": fromBytes(["promise_fasttrack_raid_member"], ataRaid.promise)(),
+  "all four labels of ZFS": fromBytes(["zfs_member"], (size) => zfsLabels(size, ["L0", "L1", "L2", "L3"]))(64),
+  "labels of ZFS at the end only": fromBytes(["zfs_member"], (size) => zfsLabels(size, ["L2", "L3"]))(64),
   "labels of ZFS under a newer ext4": {
     sizeMib: 64,
     types: ["ext4", "zfs_member"],
@@ -138,10 +143,10 @@ export const contents: Readonly<Record<string, Content>> = {
       sh("mkfs.ext4", "-q", "-F", path, "48M");
     },
   },
-  "the backing device of bcache": printed(["bcache"], () => bcache(1))(),
-  "the cache of bcache": printed(["bcache"], () => bcache(3))(),
-  "Ceph bluestore": printed(["ceph_bluestore"], bluestore)(),
-  DRBD: printed(["drbd"], drbd)(),
+  "the backing device of bcache": fromBytes(["bcache"], () => bcache(1))(),
+  "the cache of bcache": fromBytes(["bcache"], () => bcache(3))(),
+  "Ceph bluestore": fromBytes(["ceph_bluestore"], bluestore)(),
+  DRBD: fromBytes(["drbd"], drbd)(),
   "an ISO image": {
     types: ["iso9660"],
     needs: ["xorriso"],
@@ -157,7 +162,8 @@ export const contents: Readonly<Record<string, Content>> = {
     needs: ["xorriso", "sfdisk"],
     make: (device, sizeBytes) => {
       contents["an ISO image"]?.make(device, sizeBytes);
-      // Its volume descriptor begins at 32 KiB: a table before it, as hybrid images have one.
+      // The ISO volume descriptor starts at 32 KiB, which leaves space for a partition table before it, as in hybrid
+      // images.
       partition(device.path, "gpt", "start=1MiB, size=8MiB");
     },
   },
@@ -238,7 +244,7 @@ export const contents: Readonly<Record<string, Content>> = {
         "start=16384, size=65536, type=5",
         "start=18432, size=40960, type=83",
       );
-      // `--update` stops at the gap in the numbers.
+      // `partx --update` stops at a gap in the partition numbers.
       spawnSync("partx", ["--add", "--nr", "5:5", path]);
       sh("mkfs.ext4", "-q", "-F", "-L", "logical", `${path}p5`);
     },

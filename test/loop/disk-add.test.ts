@@ -1,6 +1,6 @@
 /**
- * A disk is added to a node in service with the real tools, on loop devices. The node's files and its systemd are fakes;
- * starting a mount unit mounts for real, below a folder of the test's own.
+ * Adds a disk to a running node with the real tools on loop devices. The node's files and systemd are fake, but
+ * starting a mount unit really mounts the disk below a temporary directory.
  */
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -27,8 +27,8 @@ const FIRST = "{ name: first, device: { serial: LOOP }, mountPoint: /srv/first }
 const withSecond = (more: string): string =>
   `${BARE}disks: [${FIRST}, { name: second, device: { serial: LOOP2 }, mountPoint: /srv/second${more} }]\n`;
 
-/** A node that has the first disk, with a file on it; the second holds somebody's old filesystem. */
-async function rig() {
+/** Creates a node that uses the first disk, which holds a file. The second disk has a foreign filesystem. */
+async function setUpNode() {
   const [first, second] = [attach(80), attach(64)];
   const devices = [first, second];
   attached.push(...devices);
@@ -47,23 +47,23 @@ async function rig() {
     }),
   });
   const tools = hostOn(devices).host;
-  let last: string | undefined;
+  let fatalCommand: string | undefined;
   const exec: Host["exec"] = async (request) => {
-    // Its path is one of the fake's.
+    // Skip chattr, because its path exists only in the fake filesystem.
     if (request.argv[0] === "chattr") return tools.exec({ argv: ["true"] });
-    const ran = await tools.exec(request);
-    if (last !== undefined && request.argv.join(" ").startsWith(last)) throw new Killed();
-    return request.argv[0] === "findmnt" ? { ...ran, stdout: ran.stdout.replaceAll(root, "") } : ran;
+    const result = await tools.exec(request);
+    if (fatalCommand !== undefined && request.argv.join(" ").startsWith(fatalCommand)) throw new Killed();
+    return request.argv[0] === "findmnt" ? { ...result, stdout: result.stdout.replaceAll(root, "") } : result;
   };
   const node = growingNode({ host: { ...fake, exec }, inventory: () => inventoryOf(devices) });
   expect(await addStorage(node, `${BARE}disks: [${FIRST}]\n`)).toBeUndefined();
   writeFileSync(join(root, "srv/first/precious"), "data");
-  return { first, second, root, node, dieAfter: (command?: string) => void (last = command) };
+  return { first, second, root, node, dieAfter: (command?: string) => void (fatalCommand = command) };
 }
 
 describe.skipIf(reason !== undefined)("a second data disk [needs root, loop devices]", () => {
-  test("is not written without wipe; with it, it is made and mounted, and the first keeps every byte", async () => {
-    const { first, second, root, node } = await rig();
+  test("is refused without wipe; with wipe it is formatted and mounted, and the first disk is unchanged", async () => {
+    const { first, second, root, node } = await setUpNode();
     unmount(first);
     const before = [first.digest(), second.digest()];
     expect(await addStorage(node, withSecond(""))).toContain('holds data: ext4 "OLD"');
@@ -76,9 +76,9 @@ describe.skipIf(reason !== undefined)("a second data disk [needs root, loop devi
   });
 
   test.each(["wipefs --lock", "mkfs.ext4", "tune2fs"])(
-    "is finished by the next daemon when one died after %s",
+    "is completed by the next daemon after a crash following %s",
     async (command) => {
-      const { second, root, node, dieAfter } = await rig();
+      const { second, root, node, dieAfter } = await setUpNode();
       dieAfter(command);
       await expect(addStorage(node, withSecond(", wipe: true"))).rejects.toBeInstanceOf(Killed);
       dieAfter();

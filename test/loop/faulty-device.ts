@@ -1,4 +1,4 @@
-/** A loop device with sectors that can't be read: the error comes from the kernel, as that of a dying disk does. */
+/** Provides a loop device with unreadable sectors. The errors come from the kernel, as they do for a failing disk. */
 import { spawn } from "node:child_process";
 import { mkdtempSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { attachFile, whyNoLoop } from "./loop-device.ts";
 
 const daemon = "qemu-storage-daemon";
 
-/** Why these tests can't run here; undefined: they can. */
+/** Returns the reason why these tests cannot run on this machine, or undefined if they can. */
 export function whyNoFaults(...tools: readonly string[]): string | undefined {
   const reason = whyNoLoop(daemon, ...tools);
   if (reason !== undefined) return reason;
@@ -20,12 +20,15 @@ export function whyNoFaults(...tools: readonly string[]): string | undefined {
   }
 }
 
-/** `file` as a disk on which reading any of `sectors` (of 512 bytes) fails. Writing works, to show what would be lost. */
+/**
+ * Attaches `file` as a disk on which reads of the given 512-byte sectors fail. Writes still work, so a test can show
+ * what would be lost.
+ */
 export async function attachFaulty(file: string, sectors: readonly number[]): Promise<LoopDevice> {
   const mountpoint = join(mkdtempSync(join(tmpdir(), "corium-faulty-")), "disk");
   writeFileSync(mountpoint, "");
   const faults = sectors.map((sector) => ({ event: "none", iotype: "read", errno: 5, sector, once: false }));
-  const served = spawn(
+  const child = spawn(
     daemon,
     [
       "--blockdev",
@@ -37,19 +40,19 @@ export async function attachFaulty(file: string, sectors: readonly number[]): Pr
     ],
     { stdio: ["ignore", "ignore", "pipe"] },
   );
-  const said: string[] = [];
-  served.stderr.on("data", (chunk: Buffer) => said.push(chunk.toString()));
+  const stderr: string[] = [];
+  child.stderr.on("data", (chunk: Buffer) => stderr.push(chunk.toString()));
   while (statSync(mountpoint).size === 0) {
-    if (served.exitCode !== null) throw new Error(`${daemon}: ${said.join("")}`);
+    if (child.exitCode !== null) throw new Error(`${daemon}: ${stderr.join("")}`);
     await Bun.sleep(20);
   }
   const device = attachFile(mountpoint);
   return {
     ...device,
     detach() {
-      // The mount goes with its daemon; the file below it is nobody's any more.
+      // Killing the daemon also removes its FUSE mount. The file below it is no longer used.
       Bun.spawnSync(["losetup", "-d", device.path]);
-      served.kill();
+      child.kill();
     },
   };
 }

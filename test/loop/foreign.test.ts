@@ -1,6 +1,7 @@
 /**
- * Whatever makes a disk hold data, on a real block device: seen by the real tools through the inventory, refused by
- * name without consent, blank after a wipe; and a disk beside it that nobody named keeps each of its bytes.
+ * Tests every kind of foreign data on a real block device. The real tools must detect it, the plan must refuse it by
+ * name without `wipe`, and a wipe must leave the disk blank. A neighboring disk that the document does not name must
+ * stay unchanged.
  */
 // budget: 400 s
 import { spawnSync } from "node:child_process";
@@ -26,12 +27,12 @@ import { readOwnInventory } from "./own-inventory.ts";
 const reason = whyNoLoop("sfdisk", "partx", "mkfs.ext4", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
-// Real tools on real devices: slow when the machine is busy, and no verdict on the code.
+// Real tools on real devices are slow on a busy machine, which says nothing about the code.
 setDefaultTimeout(120_000);
 
 const MIB = 1024 * 1024;
 const real = realHost();
-// Nobody here has to be waited for.
+// Skip sleeps, because nothing else is using these devices.
 const host: Host = { ...real, clock: { ...real.clock, sleep: async () => {} } };
 const context: StepContext = { host, secrets: new Map(), report: () => {} };
 const attached: LoopDevice[] = [];
@@ -39,15 +40,15 @@ afterEach(() => {
   for (const device of attached.splice(0)) device.detach();
 });
 
-function value<T>(result: Result<T, AppError>): T {
+function unwrap<T>(result: Result<T, AppError>): T {
   if (!result.ok) throw new Error(formatError(result.error));
   return result.value;
 }
 
-/** Loop devices have no serial: their path stands in for it. */
+/** Loop devices have no serial number, so their path is used instead. */
 async function inventory(): Promise<Inventory> {
   const paths = attached.map((device) => device.path);
-  const read = value(await readOwnInventory(host, { mode: "disk" }, paths));
+  const read = unwrap(await readOwnInventory(host, { mode: "disk" }, paths));
   const disks = read.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   return { ...read, disks };
 }
@@ -92,13 +93,13 @@ describe.skipIf(reason !== undefined)(
         expect(errors(consented)).toEqual([]);
         const step = consented.steps[0] as DiskWipeStep;
         expect(step).toMatchObject({ kind: "disk:wipe", device: { path: device.path } });
-        // The stand-in for a serial is not the device's own.
+        // Drop the identity, because the real device does not have the fake serial number.
         const bare = { ...step, device: { path: device.path } };
         const executor = diskExecutors["disk:wipe"];
-        expect(value(await executor.check(bare, context))).toBe("todo");
+        expect(unwrap(await executor.check(bare, context))).toBe("todo");
         expect(device.digest()).toBe(before);
-        value(await executor.run(bare, context));
-        expect(value(await executor.check(bare, context))).toBe("done");
+        unwrap(await executor.run(bare, context));
+        expect(unwrap(await executor.check(bare, context))).toBe("done");
 
         expect(sh("wipefs", device.path)).toBe("");
         expect(spawnSync("blkid", ["-p", device.path]).status).toBe(2);
@@ -111,7 +112,7 @@ describe.skipIf(reason !== undefined)(
   },
 );
 
-describe.skipIf(reason !== undefined)("a disk that somebody has open", () => {
+describe.skipIf(reason !== undefined)("a disk that another process has open", () => {
   const bareStep = ({ path }: LoopDevice): DiskWipeStep => ({
     kind: "disk:wipe",
     id: "disk:x:wipe",
@@ -119,10 +120,10 @@ describe.skipIf(reason !== undefined)("a disk that somebody has open", () => {
     device: { path },
     destroys: [],
   });
-  // What a partitioner or a probe of udev does: nobody else gets the device for itself.
+  // Opens the device exclusively, as a partitioning tool or a udev probe does.
   const hold = ({ path }: LoopDevice): number => openSync(path, constants.O_RDONLY | constants.O_EXCL);
 
-  test("a probe in the background is waited for", async () => {
+  test("is wiped once a background probe releases it", async () => {
     const device = attach(24);
     attached.push(device);
     sh("mkfs.ext4", "-q", "-F", device.path);
@@ -132,12 +133,12 @@ describe.skipIf(reason !== undefined)("a disk that somebody has open", () => {
       if ((waits += 1) === 2) closeSync(file);
     };
     const waiting = { ...context, host: { ...real, clock: { ...real.clock, sleep } } };
-    value(await diskExecutors["disk:wipe"].run(bareStep(device), waiting));
+    unwrap(await diskExecutors["disk:wipe"].run(bareStep(device), waiting));
     expect(waits).toBe(2);
     expect(sh("wipefs", device.path)).toBe("");
   });
 
-  test("who keeps it ends the wipe, which has changed nothing", async () => {
+  test("is left unchanged, and the wipe fails, if it stays open", async () => {
     const device = attach(24);
     attached.push(device);
     sh("mkfs.ext4", "-q", "-F", device.path);

@@ -1,9 +1,9 @@
 /**
- * Pure: the bytes by which a disk shows whose it is, for what no tool of a build machine can make: each as its owner
- * writes them and as libblkid (util-linux, libblkid/src/superblocks) asks for them, check sums included.
+ * Builds on-disk signatures for formats that no tool on a build machine can create. Each is laid out as its owner
+ * writes it and as libblkid expects it (util-linux, libblkid/src/superblocks), including checksums. The code is pure.
  */
 
-/** Bytes to write at an offset; a negative one counts from the end of the device. */
+/** Bytes to write at an offset. A negative offset counts from the end of the device. */
 export interface Imprint {
   readonly offset: number;
   readonly bytes: Uint8Array;
@@ -11,7 +11,7 @@ export interface Imprint {
 
 const KIB = 1024;
 const ascii = (text: string): Uint8Array => new TextEncoder().encode(text);
-const at = (offset: number, bytes: Uint8Array): Imprint => ({ offset, bytes });
+const bytesAt = (offset: number, bytes: Uint8Array): Imprint => ({ offset, bytes });
 
 function block(size: number, fill: (view: DataView, bytes: Uint8Array) => void): Uint8Array {
   const bytes = new Uint8Array(size);
@@ -19,7 +19,7 @@ function block(size: number, fill: (view: DataView, bytes: Uint8Array) => void):
   return bytes;
 }
 
-/** Bit by bit, least significant first: CRC-32 and CRC-32C differ in the polynomial only. */
+/** Computes a CRC bit by bit, least significant bit first. CRC-32 and CRC-32C differ only in the polynomial. */
 function crc32(bytes: Uint8Array, polynomial: number, start: number): number {
   let crc = start;
   for (const byte of bytes) {
@@ -29,7 +29,7 @@ function crc32(bytes: Uint8Array, polynomial: number, start: number): number {
   return crc >>> 0;
 }
 
-/** CRC-64/WE, as bcache has it. */
+/** Computes CRC-64/WE, which bcache uses. */
 function crc64(bytes: Uint8Array): bigint {
   const mask = (1n << 64n) - 1n;
   let crc = mask;
@@ -43,9 +43,9 @@ function crc64(bytes: Uint8Array): bigint {
 
 const uuid = Uint8Array.from({ length: 16 }, (_, index) => 0x10 + index);
 
-/** A physical volume of LVM: its label in the second sector. */
+/** Builds the label of an LVM physical volume, which is in the second sector. */
 export const lvmMember = (): readonly Imprint[] => [
-  at(
+  bytesAt(
     512,
     block(512, (view, bytes) => {
       bytes.set(ascii("LABELONE"), 0);
@@ -59,7 +59,7 @@ export const lvmMember = (): readonly Imprint[] => [
 ];
 
 export const btrfs = (sizeBytes: number): readonly Imprint[] => [
-  at(
+  bytesAt(
     64 * KIB,
     block(4 * KIB, (view, bytes) => {
       bytes.set(uuid, 32);
@@ -76,9 +76,9 @@ export const btrfs = (sizeBytes: number): readonly Imprint[] => [
   ),
 ];
 
-/** Version 1 of a backing device, 3 of a cache (linux/bcache.h, `struct cache_sb`). */
+/** Builds a bcache superblock: version 1 for a backing device, or 3 for a cache (linux/bcache.h, `struct cache_sb`). */
 export const bcache = (version: 1 | 3): readonly Imprint[] => [
-  at(
+  bytesAt(
     4 * KIB,
     block(4 * KIB, (view, bytes) => {
       view.setBigUint64(8, 8n, true);
@@ -94,10 +94,10 @@ export const bcache = (version: 1 | 3): readonly Imprint[] => [
 ];
 
 export const bluestore = (): readonly Imprint[] => [
-  at(0, ascii("bluestore block device\n8f4a2c1e-7d3b-4c6f-9e0a-1b2c3d4e5f60\n")),
+  bytesAt(0, ascii("bluestore block device\n8f4a2c1e-7d3b-4c6f-9e0a-1b2c3d4e5f60\n")),
 ];
 
-/** The configuration of a pool in XDR, as it stands in each label: names, and strings or 64-bit numbers. */
+/** Encodes a ZFS pool configuration in XDR, as stored in each label. Values are strings or 64-bit numbers. */
 function poolConfiguration(pairs: Readonly<Record<string, string | bigint>>): Uint8Array {
   const padded = (text: string): Uint8Array => {
     const bytes = new Uint8Array(Math.ceil(text.length / 4) * 4);
@@ -108,18 +108,21 @@ function poolConfiguration(pairs: Readonly<Record<string, string | bigint>>): Ui
     block(values.length * 4, (view) => values.forEach((value, index) => view.setUint32(index * 4, value)));
   const parts: Uint8Array[] = [Uint8Array.of(1, 1, 0, 0), words(0, 1)];
   for (const [name, value] of Object.entries(pairs)) {
-    const shown =
+    const encoded =
       typeof value === "string"
         ? [words(9, 1, value.length), padded(value)]
         : [words(8, 1), block(8, (view) => view.setBigUint64(0, value))];
-    const pair = [words(name.length), padded(name), ...shown];
+    const pair = [words(name.length), padded(name), ...encoded];
     const size = 8 + pair.reduce((sum, each) => sum + each.length, 0);
     parts.push(words(size, size), ...pair);
   }
   return new Uint8Array(Buffer.concat([...parts, words(0, 0)]));
 }
 
-/** An uberblock in each slot, and the pool's configuration, which newer versions of libblkid go by; `L0` and `L1` stand at the start, `L2` and `L3` at the end. */
+/**
+ * Builds ZFS labels, each with an uberblock in every slot and the pool configuration, which newer libblkid versions
+ * rely on. `L0` and `L1` are at the start of the device, and `L2` and `L3` at the end.
+ */
 export function zfsLabels(sizeBytes: number, where: readonly ("L0" | "L1" | "L2" | "L3")[]): readonly Imprint[] {
   const label = 256 * KIB;
   const end = Math.floor(sizeBytes / label) * label;
@@ -141,14 +144,14 @@ export function zfsLabels(sizeBytes: number, where: readonly ("L0" | "L1" | "L2"
     guid: 0x2233445566778899n,
   });
   return where.flatMap((name) => [
-    at(starts[name] + 16 * KIB, configuration),
-    at(starts[name] + 128 * KIB, uberblocks),
+    bytesAt(starts[name] + 16 * KIB, configuration),
+    bytesAt(starts[name] + 128 * KIB, uberblocks),
   ]);
 }
 
-/** Metadata of 8.4 at the very end of the device. */
+/** Builds DRBD 8.4 metadata, which is at the very end of the device. */
 export const drbd = (): readonly Imprint[] => [
-  at(
+  bytesAt(
     -4 * KIB,
     block(4 * KIB, (view) => {
       view.setBigUint64(0, 100_000n);
@@ -163,7 +166,7 @@ export const drbd = (): readonly Imprint[] => [
   ),
 ];
 
-/** Anchor and primary header of the SNIA disk data format. */
+/** Builds the anchor and primary header of the SNIA Disk Data Format. */
 export function ddf(sizeBytes: number): readonly Imprint[] {
   const sectors = sizeBytes / 512;
   const header = block(512, (view, bytes) => {
@@ -173,17 +176,17 @@ export function ddf(sizeBytes: number): readonly Imprint[] {
     view.setBigUint64(96, BigInt(sectors - 2048));
     view.setBigUint64(104, BigInt(sectors - 1024));
   });
-  return [at((sectors - 2048) * 512, header), at(-512, header)];
+  return [bytesAt((sectors - 2048) * 512, header), bytesAt(-512, header)];
 }
 
-/** What firmware of cheap controllers writes at the end of a disk: Intel, LSI, Promise. */
+/** The signatures that Intel, LSI and Promise firmware RAID controllers write at the end of a disk. */
 export const ataRaid = {
-  isw: (): readonly Imprint[] => [at(-1024, ascii("Intel Raid ISM Cfg Sig. 1.3.00\0\0"))],
-  lsi: (): readonly Imprint[] => [at(-512, ascii("$XIDE$"))],
-  promise: (): readonly Imprint[] => [at(-63 * 512, ascii("Promise Technology, Inc."))],
+  isw: (): readonly Imprint[] => [bytesAt(-1024, ascii("Intel Raid ISM Cfg Sig. 1.3.00\0\0"))],
+  lsi: (): readonly Imprint[] => [bytesAt(-512, ascii("$XIDE$"))],
+  promise: (): readonly Imprint[] => [bytesAt(-63 * 512, ascii("Promise Technology, Inc."))],
 } as const;
 
-/** Boot sector, and the two records of the master file table that say what it is. */
+/** Builds an NTFS boot sector and the two master file table records that identify the filesystem. */
 export function ntfs(sizeBytes: number): readonly Imprint[] {
   const record = block(1024, (view, bytes) => {
     bytes.set(ascii("FILE"), 0);
@@ -206,13 +209,13 @@ export function ntfs(sizeBytes: number): readonly Imprint[] {
     view.setBigUint64(72, 0x1234567890abcdefn, true);
     view.setUint16(510, 0xaa55, true);
   });
-  return [at(0, boot), at(4 * 4096, record), at(4 * 4096 + 3 * 1024, record)];
+  return [bytesAt(0, boot), bytesAt(4 * 4096, record), bytesAt(4 * 4096 + 3 * 1024, record)];
 }
 
-/** The first fields of both headers of LUKS 2, or the one of LUKS 1: as much as says whose the disk is. */
+/** Builds just enough of the LUKS 1 header, or of both LUKS 2 headers, for the format to be recognized. */
 export function luks(version: 1 | 2): readonly Imprint[] {
   const header = (magic: string, offset: number): Imprint =>
-    at(
+    bytesAt(
       offset,
       block(512, (view, bytes) => {
         bytes.set(Uint8Array.fromHex(magic), 0);
@@ -228,7 +231,10 @@ export function luks(version: 1 | 2): readonly Imprint[] {
   return version === 1 ? [header("4c554b53babe", 0)] : [header("4c554b53babe", 0), header("534b554cbabe", 16 * KIB)];
 }
 
-/** The oldest superblock of md: the last 64 KiB that are aligned to 64 KiB (linux/raid/md_p.h, `mdp_super_t`). */
+/**
+ * Builds an md 0.90 superblock, which is in the last 64 KiB-aligned 64 KiB of the device (linux/raid/md_p.h,
+ * `mdp_super_t`).
+ */
 export function md090(sizeBytes: number): readonly Imprint[] {
   const offset = Math.floor(sizeBytes / (64 * KIB)) * 64 * KIB - 64 * KIB;
   const bytes = block(4 * KIB, (view) => {
@@ -236,12 +242,13 @@ export function md090(sizeBytes: number): readonly Imprint[] {
     [0xa92b4efc, 0, 90, 0, 0, 0x11111111, 1_718_000_000, 1].forEach((value, index) => word(index, value));
     [offset / KIB, 2, 2, 0, 0, 0x22222222, 0x33333333, 0x44444444].forEach((value, index) => word(8 + index, value));
     [1_718_000_000, 1, 2, 2, 0, 0].forEach((value, index) => word(32 + index, value));
-    // `this_disk`, and both members: number, major, minor, raid_disk, state (active, in sync).
+    // Write the descriptors of `this_disk` and both members: number, major, minor, raid_disk and state (active, in
+    // sync).
     for (const [index, disk] of [[992, 0] as const, [128, 0] as const, [160, 1] as const])
       [disk, 8, disk * 16, disk, 6].forEach((value, more) => word(index + more, value));
     let sum = 0n;
     for (let index = 0; index < 1024; index += 1) sum += BigInt(view.getUint32(index * 4, true));
     word(38, Number(((sum & 0xffffffffn) + (sum >> 32n)) & 0xffffffffn));
   });
-  return [at(offset, bytes)];
+  return [bytesAt(offset, bytes)];
 }

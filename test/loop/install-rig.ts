@@ -1,6 +1,7 @@
 /**
- * An installation onto loop devices with the real tools. What a machine has and a loop device does not is filled in:
- * serials, links by PARTUUID (there is no udev), FAT where the kernel has none, and md, which few test machines have.
+ * Runs an installation onto loop devices with the real tools. It simulates what a real machine has and this setup
+ * lacks: serial numbers, by-partuuid links (there is no udev), FAT if the kernel has none, and md, which few test
+ * machines have.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -29,30 +30,34 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 
 export const MIB = 1024 ** 2;
 export const SIZE_MIB = 4608;
-const folder = mkdtempSync(join(tmpdir(), "corium-install-"));
-export const medium = join(folder, "medium");
-export const bootFiles = join(folder, "boot");
-const stateDir = join(folder, "state");
+const rigDirectory = mkdtempSync(join(tmpdir(), "corium-install-"));
+export const medium = join(rigDirectory, "medium");
+export const bootFiles = join(rigDirectory, "boot");
+const stateDir = join(rigDirectory, "state");
 
-/** The rig has a `/run/corium` of its own: test files run side by side, and an ESP is always mounted at the same place. */
-const inOwnRun = (word: string): string => word.replace(/(?<=^|=)\/run\/corium(?=\/)/, () => join(folder, "run"));
+/**
+ * Redirects `/run/corium` to a private directory, because test files run in parallel and the ESP is always mounted at
+ * the same path.
+ */
+const redirectRunPath = (word: string): string =>
+  word.replace(/(?<=^|=)\/run\/corium(?=\/)/, () => join(rigDirectory, "run"));
 
-function withOwnRun(host: Host): Host {
-  const files = Object.entries(host.files).map(([name, call]: [string, (...given: unknown[]) => unknown]) => [
+function withPrivateRunDirectory(host: Host): Host {
+  const files = Object.entries(host.files).map(([name, call]: [string, (...args: unknown[]) => unknown]) => [
     name,
-    (...given: unknown[]) => call(...given.map((each) => (typeof each === "string" ? inOwnRun(each) : each))),
+    (...args: unknown[]) => call(...args.map((each) => (typeof each === "string" ? redirectRunPath(each) : each))),
   ]);
   return {
     ...host,
     files: Object.fromEntries(files) as Host["files"],
-    exec: (request) => host.exec({ ...request, argv: request.argv.map(inOwnRun) }),
+    exec: (request) => host.exec({ ...request, argv: request.argv.map(redirectRunPath) }),
   };
 }
 
-/** Thrown in place of a program: the power went. */
+/** Thrown instead of running a program, to simulate a power loss. */
 export class Killed extends Error {}
 
-/** What the live system brings along. */
+/** Creates the files that the live system's boot media provides. */
 export function makeMedium(): void {
   for (const path of [medium, bootFiles, join(stateDir, "api")]) mkdirSync(path, { recursive: true });
   const noise = (bytes: number, seed: number): Uint8Array =>
@@ -70,8 +75,8 @@ export function makeMedium(): void {
     writeFileSync(join(bootFiles, name), name);
   writeFileSync(join(stateDir, "api", "server.pem"), "identity");
 }
-export const dropMedium = (): void => rmSync(folder, { recursive: true, force: true });
-export const lookFolder = (): string => mkdtempSync(join(folder, "look-"));
+export const dropMedium = (): void => rmSync(rigDirectory, { recursive: true, force: true });
+export const lookFolder = (): string => mkdtempSync(join(rigDirectory, "look-"));
 
 const attached: LoopDevice[] = [];
 
@@ -93,13 +98,14 @@ export function detachAll(): void {
   arrays.clear();
 }
 
-/** The power comes back: nothing is mounted or running, and the kernel reads the tables anew. */
+/** Simulates power returning: nothing is mounted or running, and the kernel rereads the partition tables. */
 export function boot(devices: readonly LoopDevice[]): void {
   for (const at of fat.keys()) for (const name of readdirSync(at)) rmSync(join(at, name), { recursive: true });
   fat.clear();
   for (const device of devices) {
     unmountAll(device);
-    // After sfdisk the kernel of this machine may still have none; early cuts left none.
+    // This machine's kernel may not have picked up the table that sfdisk wrote. After an early power loss there is no
+    // table, so errors are ignored.
     spawnSync("partx", ["--update", device.path]);
   }
   for (const array of arrays.values()) array.isRunning = false;
@@ -117,7 +123,9 @@ export function tableOf(device: LoopDevice): readonly Row[] {
   return (JSON.parse(dump.stdout) as { partitiontable: { partitions?: Row[] } }).partitiontable.partitions ?? [];
 }
 
-/** By UUID. What is written to an array lands on its first member, which is enough to see what is written where. */
+/**
+ * The fake arrays, by UUID. Writes to an array go to its first member, which is enough to see what is written where.
+ */
 const arrays = new Map<string, { readonly name: string; readonly members: readonly string[]; isRunning: boolean }>();
 
 function mdadm(argv: readonly string[]): { readonly exitCode: number; readonly stdout?: string } {
@@ -139,7 +147,10 @@ function mdadm(argv: readonly string[]): { readonly exitCode: number; readonly s
 
 const serialOf = (at: number): string => (at === 0 ? "LOOP" : `LOOP${at + 1}`);
 
-/** `dieAt`: the n-th program is the last thing before the power goes. */
+/**
+ * Creates a Host that runs the real tools on these loop devices. With `dieAt`, the power fails after that many programs
+ * have run.
+ */
 export function hostOn(
   devices: readonly LoopDevice[],
   dieAt = Number.POSITIVE_INFINITY,
@@ -190,11 +201,11 @@ export function hostOn(
     }
     return real.exec({ ...request, argv });
   };
-  return { host: withOwnRun({ ...real, exec }), calls: () => calls };
+  return { host: withPrivateRunDirectory({ ...real, exec }), calls: () => calls };
 }
 
-/** lsblk has names and UUIDs of partitions from udev. */
-function named(device: LoopDevice): (partition: Partition) => Partition {
+/** Fills in partition names and UUIDs from the table, because lsblk would get them from udev. */
+function withTableEntries(device: LoopDevice): (partition: Partition) => Partition {
   const table = tableOf(device);
   return (partition) => {
     const found = table.find(({ node }) => node === partition.path);
@@ -211,12 +222,15 @@ export async function inventoryOf(devices: readonly LoopDevice[]): Promise<Resul
     const device = devices[at];
     if (device === undefined) return [];
     const identity = { serial: serialOf(at), sizeBytes: disk.sizeBytes };
-    return [{ ...disk, identity, isSystemDisk: false, partitions: disk.partitions.map(named(device)) }];
+    return [{ ...disk, identity, isSystemDisk: false, partitions: disk.partitions.map(withTableEntries(device)) }];
   });
   return ok({ ...read.value, disks, unknown: [] });
 }
 
-/** Not every kernel has FAT: mtools copies its files out at mount, and back at umount. A cut in between loses them. */
+/**
+ * The fake FAT mounts. Not every kernel supports FAT, so mtools copies the files out on mount and back on umount. A
+ * power loss in between loses them.
+ */
 const fat = new Map<string, { readonly device: string; readonly isWritable: boolean }>();
 const isEmptyFat = (device: string): boolean =>
   spawnSync("mdir", ["-b", "-i", device, "::/"], { encoding: "utf8" }).stdout.trim() === "";
@@ -247,13 +261,16 @@ export interface Run {
   readonly plan: InstallPlan;
   readonly result: Result<void, AppError>;
   readonly calls: number;
-  /** How many there had been at the end of each step. */
+  /** The number of programs that had run by the end of each step. */
   readonly stepEnds: readonly number[];
 }
 
 export const errorOf = ({ result }: Run): string => (result.ok ? "" : formatError(result.error));
 
-/** One boot of a live system: its state is empty, only the disks remember. Two devices: a mirrored system. */
+/**
+ * Runs the installer as one boot of a live system. Its state starts empty, so only the disks remember earlier attempts.
+ * Two devices give a mirrored system.
+ */
 export async function install(devices: readonly LoopDevice[], dieAt?: number): Promise<Run> {
   const state = liveState();
   const { host, calls } = hostOn(devices, dieAt);
@@ -272,8 +289,8 @@ export async function install(devices: readonly LoopDevice[], dieAt?: number): P
     intents: state.journal.intents(),
     marks: await readMarks(host, inventory.value),
   });
-  const begun = state.operations.begin({ kind: "install", requester: { kind: "document" }, version: "0", atMs: 1 });
-  const operation = begun.ok ? begun.value.id : "";
+  const started = state.operations.begin({ kind: "install", requester: { kind: "document" }, version: "0", atMs: 1 });
+  const operation = started.ok ? started.value.id : "";
   const carryOver = createCarryOver({
     host,
     stateDir,
@@ -281,8 +298,8 @@ export async function install(devices: readonly LoopDevice[], dieAt?: number): P
     documentText: text,
     operation,
   });
-  // SQLite opens its file itself, not through the host.
-  const copy: typeof carryOver.copy = (root, step) => carryOver.copy(inOwnRun(root), step);
+  // SQLite opens its file directly rather than through the host, so redirect the path here.
+  const copy: typeof carryOver.copy = (root, step) => carryOver.copy(redirectRunPath(root), step);
   const stepEnds: number[] = [];
   const result = await execute(
     plan.steps,
@@ -309,7 +326,7 @@ function liveState(): State {
   return state;
 }
 
-/** The kernel's count: field 7 of its block statistics. */
+/** Returns the number of sectors written, from field 7 of the kernel's block statistics. */
 export const sectorsWritten = (device: LoopDevice): number =>
   Number(
     readFileSync(device.path.replace("/dev/", "/sys/block/") + "/stat", "utf8")

@@ -1,4 +1,7 @@
-/** An installation onto real block devices with the real tools, killed at any call and gone on with. */
+/**
+ * Tests installation onto real block devices with the real tools, including interrupting it at any program call and
+ * resuming.
+ */
 // budget: 900 s
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
@@ -40,74 +43,81 @@ afterEach(detachAll);
 
 const nodesOf = (device: LoopDevice): readonly string[] => tableOf(device).map(({ node }) => node);
 
-/** Firmware's part of one disk. Gives the installation that its boot environment names. */
-function lookAtLoader(device: LoopDevice): string {
-  const at = lookFolder();
-  sh("mcopy", "-s", "-n", "-i", nodesOf(device)[1] ?? "", "::/*", `${at}/`);
-  const env = decodeBootEnv(readFileSync(join(at, "corium/env")));
+/** Checks the bootloader files on a disk's ESP and returns the installation ID in its boot environment. */
+function checkBootloader(device: LoopDevice): string {
+  const scratch = lookFolder();
+  sh("mcopy", "-s", "-n", "-i", nodesOf(device)[1] ?? "", "::/*", `${scratch}/`);
+  const env = decodeBootEnv(readFileSync(join(scratch, "corium/env")));
   expect(env.ok && env.value).toMatchObject({ good: "A", state: { A: "good", B: "void" } });
   const id = env.ok ? env.value.id : "";
-  expect(readFileSync(join(at, "EFI/BOOT/BOOTX64.EFI"), "utf8")).toBe("shimx64.efi");
-  expect(readFileSync(join(at, "corium/id.cfg"), "utf8")).toBe(`set installation=${id}\n`);
-  for (const name of readdirSync(at)) rmSync(join(at, name), { recursive: true });
+  expect(readFileSync(join(scratch, "EFI/BOOT/BOOTX64.EFI"), "utf8")).toBe("shimx64.efi");
+  expect(readFileSync(join(scratch, "corium/id.cfg"), "utf8")).toBe(`set installation=${id}\n`);
+  for (const name of readdirSync(scratch)) rmSync(join(scratch, name), { recursive: true });
   return id;
 }
 
-async function look(...devices: readonly LoopDevice[]): Promise<void> {
+async function checkInstallation(...devices: readonly LoopDevice[]): Promise<void> {
   const inventory = await inventoryOf(devices);
   const disks = inventory.ok ? inventory.value.disks : [];
   expect(disks.map(standingOf)).toEqual(devices.map(() => "installed"));
   const [first] = devices;
   if (first === undefined) throw new Error("no disk");
   const part = (number: number): string => nodesOf(first)[number - 1] ?? "";
-  const at = lookFolder();
-  const mounted = (number: number, see: () => void): void => {
-    sh("mount", "-o", "ro", part(number), at);
+  const mountPoint = lookFolder();
+  const mounted = (number: number, verify: () => void): void => {
+    sh("mount", "-o", "ro", part(number), mountPoint);
     try {
-      see();
+      verify();
     } finally {
-      sh("umount", at);
+      sh("umount", mountPoint);
     }
   };
   sh("cmp", "-n", String(4 * MIB), join(medium, "root.img"), part(5));
-  const ids = devices.map(lookAtLoader);
+  const ids = devices.map(checkBootloader);
   expect(new Set(ids).size).toBe(1);
-  mounted(3, () => expect(readFileSync(join(at, "slot.env"), "utf8")).toContain("args=console=ttyS0\n"));
+  mounted(3, () => expect(readFileSync(join(mountPoint, "slot.env"), "utf8")).toContain("args=console=ttyS0\n"));
   mounted(7, () => {
-    expect(readFileSync(join(at, "etc/corium/config.yaml"), "utf8")).toBe(documentFor(devices));
-    expect(readFileSync(join(at, "api/server.pem"), "utf8")).toBe("identity");
+    expect(readFileSync(join(mountPoint, "etc/corium/config.yaml"), "utf8")).toBe(documentFor(devices));
+    expect(readFileSync(join(mountPoint, "api/server.pem"), "utf8")).toBe("identity");
   });
-  // Through a copy: to open a WAL database one has to write beside it.
-  sh("mount", part(7), at);
+  // Mount read-write, because opening a WAL database writes files beside it.
+  sh("mount", part(7), mountPoint);
   try {
-    const opened = openState({ database: join(at, "corium.db"), marker: join(at, "bootstrapped") });
+    const opened = openState({ database: join(mountPoint, "corium.db"), marker: join(mountPoint, "bootstrapped") });
     expect(opened.ok && opened.value.claim.get()?.fingerprint).toBe("SHA256:x");
     expect(opened.ok && opened.value.operations.list().map(({ phase }) => phase)).toEqual(["succeeded"]);
     if (opened.ok) opened.value.close();
   } finally {
-    sh("umount", at);
+    sh("umount", mountPoint);
   }
   for (const number of [3, 7, 8]) sh("e2fsck", "-fn", part(number));
 }
 
-/** Each cut once; a prime step, so that runs of one tool are hit at different places. */
-async function cutAndGoOn(make: () => readonly LoopDevice[], stride: number, isAtStepEnds = false): Promise<void> {
+/**
+ * Interrupts an installation after every `stride` program calls and checks that it resumes. A prime stride hits
+ * repeated runs of a tool at different points.
+ */
+async function interruptAndResume(
+  make: () => readonly LoopDevice[],
+  stride: number,
+  isAtStepEnds = false,
+): Promise<void> {
   const { calls: total, stepEnds, plan } = await install(make());
   detachAll();
   expect(total).toBeGreaterThan(60);
   expect(stepEnds).toHaveLength(plan.steps.length);
   const between = Array.from({ length: Math.ceil((total - 1) / stride) }, (_, at) => 1 + at * stride);
-  const cuts = new Set([...between, ...(isAtStepEnds ? stepEnds : [])]);
-  for (const dieAt of [...cuts].filter((at) => at < total).toSorted((a, b) => a - b)) {
+  const interruptPoints = new Set([...between, ...(isAtStepEnds ? stepEnds : [])]);
+  for (const dieAt of [...interruptPoints].filter((at) => at < total).toSorted((a, b) => a - b)) {
     const devices = make();
     await expect(install(devices, dieAt)).rejects.toBeInstanceOf(Killed);
     boot(devices);
     const run = await install(devices);
     const [finding] = run.plan.findings;
     if (finding?.code === "installed") {
-      // The very last act was done, on the first disk at least: the system boots, and there is nothing to go on with.
+      // The final step completed on at least the first disk, so the system boots and there is nothing to resume.
       expect(dieAt).toBeGreaterThan(total - 12 * devices.length);
-      for (const device of devices) lookAtLoader(device);
+      for (const device of devices) checkBootloader(device);
       break;
     }
     expect({ dieAt, findings: run.plan.findings.filter(({ severity }) => severity === "error") }).toEqual({
@@ -115,17 +125,17 @@ async function cutAndGoOn(make: () => readonly LoopDevice[], stride: number, isA
       findings: [],
     });
     expect({ dieAt, error: errorOf(run) }).toEqual({ dieAt, error: "" });
-    await look(...devices);
+    await checkInstallation(...devices);
     detachAll();
   }
 }
 
 describe.skipIf(reason !== undefined)("installing to a disk [needs root, loop devices]", () => {
-  test("everything is on it, read back, and a second run changes nothing", async () => {
+  test("writes a complete system, and a second run changes nothing", async () => {
     const device = blank();
     const run = await install([device]);
     expect(errorOf(run)).toBe("");
-    await look(device);
+    await checkInstallation(device);
     const before = sectorsWritten(device);
     const again = await install([device]);
     expect(again.plan.findings.map(({ code }) => code)).toEqual(["installed"]);
@@ -135,45 +145,47 @@ describe.skipIf(reason !== undefined)("installing to a disk [needs root, loop de
   test("a disk with sectors of 4096 bytes gets its own table and a FAT of that sector size", async () => {
     const device = blank(4096);
     expect(errorOf(await install([device]))).toBe("");
-    await look(device);
+    await checkInstallation(device);
     const esp = nodesOf(device)[1] ?? "";
     expect(sh("blkid", "-p", "-s", "BLOCK_SIZE", "-o", "value", esp)).toBe("4096");
   }, 120_000);
 
-  test("power lost after any program: the next boot goes on with its own disk, without a second consent", async () => {
-    await cutAndGoOn(() => [blank()], 11);
+  test("resumes after a power loss at any program call, without asking for consent again", async () => {
+    await interruptAndResume(() => [blank()], 11);
   }, 300_000);
 });
 
 describe.skipIf(reason !== undefined)("installing to two disks [needs root, loop devices]", () => {
-  test("both have the same table under UUIDs of their own, the same boot code and the same ESP", async () => {
+  test("both get the same layout with distinct UUIDs, the same boot code and the same ESP", async () => {
     const [first, second] = [blank(), blank()];
     expect(errorOf(await install([first, second]))).toBe("");
-    await look(first, second);
-    const places = (device: LoopDevice): string =>
+    await checkInstallation(first, second);
+    const partitionLayout = (device: LoopDevice): string =>
       sh("sfdisk", "--dump", device.path)
         .split("\n")
         .flatMap((line) => /: (start=.*?), uuid/.exec(line)?.[1] ?? [])
         .join("\n");
-    expect(places(first).split("\n")).toHaveLength(8);
-    expect(places(first)).toBe(places(second));
+    expect(partitionLayout(first).split("\n")).toHaveLength(8);
+    expect(partitionLayout(first)).toBe(partitionLayout(second));
     const bare = (device: LoopDevice): string => (tableOf(device)[0]?.uuid ?? "").replaceAll("-", "").toLowerCase();
     expect(bare(second)).toBe(twinOf(bare(first)));
     sh("cmp", "-n", "440", first.path, second.path);
     sh("cmp", nodesOf(first)[0] ?? "", nodesOf(second)[0] ?? "");
-    // Only its half of the firmware's part was written beside the arrays, whose stand-in writes to the first disk.
+    // The fake md writes only to the first disk, so the second has only its bootloader partitions written.
     expect(sh("cmp", "-n", String(MIB), nodesOf(second)[4] ?? "", "/dev/zero")).toBe("");
   }, 120_000);
 
-  test("two test files that installed at once took each other's ESP files: nothing lies in this machine's /run", async () => {
+  test("mounts the ESP in a private directory, so parallel test files do not collide in /run", async () => {
     const device = blank();
     expect(errorOf(await install([device]))).toBe("");
     const { host } = hostOn([device]);
-    const place = await withEsp(host, nodesOf(device)[1] ?? "", "ro", (at) => host.files.realpath(`${at}/corium/env`));
-    expect(place.ok && place.value).toStartWith(dirname(medium));
+    const envPath = await withEsp(host, nodesOf(device)[1] ?? "", "ro", (at) =>
+      host.files.realpath(`${at}/corium/env`),
+    );
+    expect(envPath.ok && envPath.value).toStartWith(dirname(medium));
   }, 120_000);
 
-  test("the boot loader of one is copied to the other by the real tools: file by file, and only what differs", async () => {
+  test("copies the bootloader from one to the other file by file, and only where it differs", async () => {
     const [first, second] = [blank(), blank()];
     expect(errorOf(await install([first, second]))).toBe("");
     const { host } = hostOn([first, second]);
@@ -187,7 +199,7 @@ describe.skipIf(reason !== undefined)("installing to two disks [needs root, loop
     });
     const [from, to] = [asMirror(first), asMirror(second)];
     expect(await copyLoader(host, from, to)).toEqual({ ok: true, value: false });
-    // A newer environment on the one, and everything of a blank disk on the other.
+    // Give the first disk a newer environment, and blank the boot areas of the second.
     const esp = nodesOf(first)[1] ?? "";
     const env = await readEnv(host, esp);
     if (!env.ok) throw new Error(env.error.message);
@@ -207,12 +219,12 @@ describe.skipIf(reason !== undefined)("installing to two disks [needs root, loop
     expect(await isBootEqual(host, from, to)).toBe(false);
     expect(await copyLoader(host, from, to)).toEqual({ ok: true, value: true });
     expect(await isBootEqual(host, from, to)).toBe(true);
-    expect(lookAtLoader(second)).toBe(lookAtLoader(first));
+    expect(checkBootloader(second)).toBe(checkBootloader(first));
     const copied = await readEnv(host, nodesOf(second)[1] ?? "");
     expect(copied.ok && copied.value.generation).toBe(env.value.generation + 1);
     sh("cmp", "-n", "440", first.path, second.path);
     sh("cmp", nodesOf(first)[0] ?? "", nodesOf(second)[0] ?? "");
-    // The volume is its own: its id is that of its partition.
+    // The copy keeps its own volume ID, which is derived from its partition UUID.
     expect(
       sh("blkid", "-p", "-s", "UUID", "-o", "value", nodesOf(second)[1] ?? "")
         .replace("-", "")
@@ -220,8 +232,8 @@ describe.skipIf(reason !== undefined)("installing to two disks [needs root, loop
     ).toBe(to.espPartUuid.slice(0, 8));
   }, 120_000);
 
-  // test/crash/install.test.ts has no arrays: here it is also cut where each step ends.
-  test("power lost after any program or step: the next boot goes on with both disks, without a second consent", async () => {
-    await cutAndGoOn(() => [blank(), blank()], 37, true);
+  // test/crash/install.test.ts does not cover arrays, so this test also interrupts at the end of each step.
+  test("resumes on both disks after a power loss at any program call or step, without asking for consent again", async () => {
+    await interruptAndResume(() => [blank(), blank()], 37, true);
   }, 800_000);
 });

@@ -1,6 +1,6 @@
 /**
- * A link with real machines on it: network namespaces behind a bridge. What is heard there, and who answers. Alone: a
- * namespace holds the mounts of whoever runs beside it.
+ * Tests what can be observed on a real link, made of network namespaces behind a bridge, and who responds there. This
+ * file must run alone, because a namespace keeps the mounts of any test running beside it alive.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout } from "bun:test";
 import { spawnSync } from "node:child_process";
@@ -29,30 +29,30 @@ function ip(...argv: readonly string[]): number | null {
   return spawnSync("ip", argv, { stdio: "ignore" }).status;
 }
 
-const must = (...argv: readonly string[]): void => {
+const mustRunIp = (...argv: readonly string[]): void => {
   if (ip(...argv) !== 0) throw new Error(`ip ${argv.join(" ")} failed`);
 };
 
 beforeAll(() => {
   if (!isPossible) return;
-  for (const space of spaces) must("netns", "add", space);
-  must("-n", first, "link", "add", "eth0", "type", "bridge");
-  must("-n", first, "link", "set", "eth0", "up");
-  [second, third].forEach((space, at) => {
-    must("-n", first, "link", "add", `v${at}`, "type", "veth", "peer", "name", "eth0", "netns", space);
-    must("-n", first, "link", "set", `v${at}`, "master", "eth0", "up");
-    must("-n", space, "link", "set", "eth0", "up");
+  for (const space of spaces) mustRunIp("netns", "add", space);
+  mustRunIp("-n", first, "link", "add", "eth0", "type", "bridge");
+  mustRunIp("-n", first, "link", "set", "eth0", "up");
+  [second, third].forEach((space, index) => {
+    mustRunIp("-n", first, "link", "add", `v${index}`, "type", "veth", "peer", "name", "eth0", "netns", space);
+    mustRunIp("-n", first, "link", "set", `v${index}`, "master", "eth0", "up");
+    mustRunIp("-n", space, "link", "set", "eth0", "up");
   });
-  spaces.forEach((space, at) => {
-    must("-n", space, "addr", "add", `10.0.0.${at + 1}/24`, "dev", "eth0");
-    must("-n", space, "addr", "add", `fd00::${at + 1}/64`, "dev", "eth0", "nodad");
+  spaces.forEach((space, index) => {
+    mustRunIp("-n", space, "addr", "add", `10.0.0.${index + 1}/24`, "dev", "eth0");
+    mustRunIp("-n", space, "addr", "add", `fd00::${index + 1}/64`, "dev", "eth0", "nodad");
   });
 });
 afterAll(() => {
   for (const space of spaces) ip("netns", "del", space);
 });
 
-/** The real machine, seen from within a namespace; `corium` is run from source. */
+/** Creates a real Host whose commands run inside a network namespace. `corium` is run from source. */
 function hostIn(space: string) {
   const host = realHost();
   const exec: Exec = (request) => {
@@ -67,55 +67,65 @@ const macOf = (space: string): string =>
   /ether (\S+)/.exec(spawnSync("ip", ["-n", space, "link", "show", "eth0"], { encoding: "utf8" }).stdout)?.[1] ?? "";
 
 const cases = [
-  { family: "IPv4", vip: "10.0.0.50", prefix: 24, own: (at: number) => `10.0.0.${at}` },
-  { family: "IPv6", vip: "fd00::50", prefix: 64, own: (at: number) => `fd00::${at}` },
+  { family: "IPv4", vip: "10.0.0.50", prefix: 24, own: (index: number) => `10.0.0.${index}` },
+  { family: "IPv6", vip: "fd00::50", prefix: 64, own: (index: number) => `fd00::${index}` },
 ] as const;
 
-describe("a virtual address on a real link", () => {
+describe("a virtual IP on a real link", () => {
   for (const { family, vip, prefix, own } of cases) {
-    testNeeding(needs, `${family}: none, one, two holders; the one that asks may be one of them`, async () => {
-      const ask = (space: string, at: number) =>
-        whoAnswers(hostIn(space), { device: "eth0", address: vip, own: own(at) });
-      const give = (space: string, what: "add" | "del"): void =>
-        must("-n", space, "addr", what, `${vip}/${prefix}`, "dev", "eth0", ...(what === "add" ? ["nodad"] : []));
-      // Duplicate address detection of the links' own addresses must be over.
-      for (let round = 0; round < 50 && (await ask(first, 1)) === undefined; round += 1) await Bun.sleep(100);
-      expect(await ask(first, 1)).toEqual([]);
-      give(second, "add");
-      expect(await ask(first, 1)).toEqual([macOf(second)]);
-      expect(await ask(second, 2)).toEqual([]);
-      give(third, "add");
-      expect((await ask(first, 1))?.toSorted()).toEqual([macOf(second), macOf(third)].toSorted());
-      expect(await ask(second, 2)).toEqual([macOf(third)]);
-      for (const space of [second, third]) give(space, "del");
-    });
+    testNeeding(
+      needs,
+      `${family}: finds zero, one or two holders, even when the querying node is one of them`,
+      async () => {
+        const findResponders = (space: string, index: number) =>
+          whoAnswers(hostIn(space), { device: "eth0", address: vip, own: own(index) });
+        const changeVip = (space: string, what: "add" | "del"): void =>
+          mustRunIp("-n", space, "addr", what, `${vip}/${prefix}`, "dev", "eth0", ...(what === "add" ? ["nodad"] : []));
+        // Wait for duplicate address detection on the links' own addresses to finish.
+        for (let round = 0; round < 50 && (await findResponders(first, 1)) === undefined; round += 1)
+          await Bun.sleep(100);
+        expect(await findResponders(first, 1)).toEqual([]);
+        changeVip(second, "add");
+        expect(await findResponders(first, 1)).toEqual([macOf(second)]);
+        expect(await findResponders(second, 2)).toEqual([]);
+        changeVip(third, "add");
+        expect((await findResponders(first, 1))?.toSorted()).toEqual([macOf(second), macOf(third)].toSorted());
+        expect(await findResponders(second, 2)).toEqual([macOf(third)]);
+        for (const space of [second, third]) changeVip(space, "del");
+      },
+    );
   }
 
   testNeeding(
     needs,
-    "VRRP of another cluster is heard within four seconds, of both families; silence is silence",
+    "detects another cluster's VRRP within four seconds in both families, and nothing on a quiet link",
     async () => {
       expect(await hearAdvertisements(hostIn(first), "eth0")).toEqual([]);
       const sender = Bun.spawn(
         ["ip", "netns", "exec", second, process.execPath, join(import.meta.dir, "send-vrrp.ts"), "51"],
         { stdout: "pipe", stderr: "inherit" },
       );
-      // On a busy machine it takes longer to start than is listened.
+      // Wait for the sender, because on a busy machine it takes longer to start than the listening window lasts.
       await sender.stdout.getReader().read();
-      const heard = await hearAdvertisements(hostIn(first), "eth0");
+      const advertisements = await hearAdvertisements(hostIn(first), "eth0");
       sender.kill();
       await sender.exited;
-      expect(heard?.map(({ virtualRouterId, priority }) => [virtualRouterId, priority])).toEqual([
+      expect(advertisements?.map(({ virtualRouterId, priority }) => [virtualRouterId, priority])).toEqual([
         [51, 200],
         [51, 200],
       ]);
-      expect(heard?.map(({ from }) => from).toSorted()).toEqual(["10.0.0.2", expect.stringMatching(/^fe80::/)]);
+      expect(advertisements?.map(({ from }) => from).toSorted()).toEqual([
+        "10.0.0.2",
+        expect.stringMatching(/^fe80::/),
+      ]);
       expect(await hearAdvertisements(hostIn(first), "nope")).toBeUndefined();
     },
   );
 });
 
-/** What k0s would make of `ha` (test/qemu/k0s-sim/keepalived.ts), for both families. */
+/**
+ * The keepalived config that k0s would generate from `ha` (test/qemu/k0s-sim/keepalived.ts), for both address families.
+ */
 const keepalived = `global_defs {
   script_user root
 }
@@ -147,24 +157,24 @@ vrrp_instance six {
 
 describe("real keepalived, on a link that lets multicast pass and on one that filters it", () => {
   const running: Bun.Subprocess[] = [];
-  const folder = mkdtempSync(join(tmpdir(), "keepalived-"));
+  const directory = mkdtempSync(join(tmpdir(), "keepalived-"));
   afterAll(async () => {
     for (const program of running) program.kill();
     await Promise.all(running.map(({ exited }) => exited));
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   function start(space: string): void {
-    const config = join(folder, `${space}.conf`);
+    const config = join(directory, `${space}.conf`);
     writeFileSync(config, keepalived);
-    const pids = ["--pid", "--vrrp_pid"].flatMap((flag) => [flag, join(folder, `${space}${flag}`)]);
+    const pids = ["--pid", "--vrrp_pid"].flatMap((flag) => [flag, join(directory, `${space}${flag}`)]);
     const argv = ["keepalived", "--dont-fork", "--use-file", config, "--no-syslog", ...pids];
     const env = { PATH: `${process.env["PATH"] ?? ""}:/usr/sbin:/sbin` };
     const path = Bun.which("ip", env) ?? "ip";
     running.push(Bun.spawn([path, "netns", "exec", space, ...argv], { env, stdout: "ignore", stderr: "ignore" }));
   }
 
-  /** What a node's daemon makes of it; its time goes ten times as fast, the wire's does not. */
+  /** Runs a node's virtual IP watcher. Its clock runs ten times faster, while the network runs in real time. */
   function watch(space: string, vip: string, signal: AbortSignal) {
     const real = hostIn(space);
     const host: Host = {
@@ -176,7 +186,7 @@ describe("real keepalived, on a link that lets multicast pass and on one that fi
       },
       files: {
         ...real.files,
-        // The file of the namespace that one is in.
+        // Read the file from inside the namespace.
         readText: async (path) => ok((await real.exec({ argv: ["cat", path] })).stdout),
         write: async () => ok(undefined),
       },
@@ -193,14 +203,14 @@ describe("real keepalived, on a link that lets multicast pass and on one that fi
     return { over, told: () => watcher.memory().told, kinds: () => state.events.last().map(({ kind }) => kind) };
   }
 
-  async function until(isSo: () => boolean): Promise<boolean> {
-    for (let round = 0; round < 600 && !isSo(); round += 1) await Bun.sleep(100);
-    return isSo();
+  async function until(condition: () => boolean): Promise<boolean> {
+    for (let round = 0; round < 600 && !condition(); round += 1) await Bun.sleep(100);
+    return condition();
   }
 
-  const one = ["elsewhere", "elsewhere", "held"];
+  const singleHolder = ["elsewhere", "elsewhere", "held"];
 
-  /** Three nodes that watch it, until what they say is this, in any order. */
+  /** Starts three watching nodes. `agreeOn` waits until they report the expected states, in any order. */
   function nodesWatching(vip: string) {
     const ending = new AbortController();
     if (running.length === 0) [second, third].forEach(start);
@@ -225,7 +235,7 @@ describe("real keepalived, on a link that lets multicast pass and on one that fi
       `${family}: one of two holds the address, and three nodes agree on it`,
       async () => {
         const nodes = nodesWatching(vip);
-        expect(await nodes.agreeOn(one)).toEqual(one);
+        expect(await nodes.agreeOn(singleHolder)).toEqual(singleHolder);
         await nodes.stop();
       },
     );
@@ -233,20 +243,20 @@ describe("real keepalived, on a link that lets multicast pass and on one that fi
 
   testNeeding(
     [...needs, "keepalived"],
-    "two that do not hear each other both hold the address: each says so, a third one too, and when it is over",
+    "when two isolated nodes both hold the address, all three report the conflict and its end",
     async () => {
       const nodes = nodesWatching("10.0.0.50");
-      expect(await nodes.agreeOn(one)).toEqual(one);
-      // Multicast is filtered, as some switches do; ARP is broadcast.
+      expect(await nodes.agreeOn(singleHolder)).toEqual(singleHolder);
+      // Filter multicast, as some switches do. ARP still works because it is broadcast.
       const filter = (how: "on" | "off"): void =>
         ["v0", "v1"].forEach((port) =>
-          must("-n", first, "link", "set", port, "type", "bridge_slave", "mcast_flood", how),
+          mustRunIp("-n", first, "link", "set", port, "type", "bridge_slave", "mcast_flood", how),
         );
       filter("off");
       const all = ["contested", "contested", "contested"];
       expect(await nodes.agreeOn(all)).toEqual(all);
       filter("on");
-      expect(await nodes.agreeOn(one)).toEqual(one);
+      expect(await nodes.agreeOn(singleHolder)).toEqual(singleHolder);
       await nodes.stop();
       for (const kinds of nodes.kinds()) {
         expect(kinds).toContain("vip-contested");

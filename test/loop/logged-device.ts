@@ -1,6 +1,6 @@
 /**
- * A loop device whose every write is logged (test/qemu/harness/write-log.ts) without a virtual machine: it lies on a file
- * that QEMU's storage daemon shows by FUSE, which passes writes, flushes and discards on one by one.
+ * Provides a loop device that logs every write (test/qemu/harness/write-log.ts) without a virtual machine. It is backed
+ * by a file that qemu-storage-daemon exports through FUSE, which passes on writes, flushes and discards one by one.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
@@ -15,16 +15,16 @@ export const whyNoLog = (): string | undefined => {
 };
 
 export interface LoggedDevice extends LoopDevice {
-  /** Complete once the device is detached. */
+  /** The path of the write log, which is complete once the device is detached. */
   readonly log: string;
   drop(): void;
 }
 
 export async function attachLogged(sizeMib: number): Promise<LoggedDevice> {
-  const folder = mkdtempSync(join(tmpdir(), "corium-logged-"));
-  const [file, log, shown] = ["disk.raw", "writes.log", "shown"].map((name) => join(folder, name));
-  if (file === undefined || log === undefined || shown === undefined) throw new Error("no folder");
-  for (const path of [file, log, shown]) writeFileSync(path, "");
+  const directory = mkdtempSync(join(tmpdir(), "corium-logged-"));
+  const [file, log, exported] = ["disk.raw", "writes.log", "shown"].map((name) => join(directory, name));
+  if (file === undefined || log === undefined || exported === undefined) throw new Error("no folder");
+  for (const path of [file, log, exported]) writeFileSync(path, "");
   truncateSync(file, sizeMib * 1024 * 1024);
   const nodes = [
     `driver=file,filename=${file},node-name=disk,discard=unmap`,
@@ -36,17 +36,17 @@ export async function attachLogged(sizeMib: number): Promise<LoggedDevice> {
     [
       ...nodes.flatMap((node) => ["--blockdev", node]),
       "--export",
-      `type=fuse,id=shown,node-name=logged,mountpoint=${shown},writable=on,allow-other=off`,
+      `type=fuse,id=shown,node-name=logged,mountpoint=${exported},writable=on,allow-other=off`,
     ],
     { stdio: "ignore" },
   );
   const ended = new Promise((resolve) => daemon.once("exit", resolve));
-  // Until then it is the empty file beneath.
-  for (let tries = 0; statSync(shown).size === 0; tries += 1) {
+  // Until the FUSE export is mounted, the path is the empty file beneath it.
+  for (let tries = 0; statSync(exported).size === 0; tries += 1) {
     if (tries > 300 || daemon.exitCode !== null) throw new Error("qemu-storage-daemon shows no file");
     await Bun.sleep(100);
   }
-  const path = sh("losetup", "--find", "--show", "--partscan", shown);
+  const path = sh("losetup", "--find", "--show", "--partscan", exported);
   return {
     path,
     file,
@@ -57,7 +57,7 @@ export async function attachLogged(sizeMib: number): Promise<LoggedDevice> {
       daemon.kill("SIGTERM");
     },
     drop: () => {
-      void ended.then(() => rmSync(folder, { recursive: true, force: true }));
+      void ended.then(() => rmSync(directory, { recursive: true, force: true }));
     },
   };
 }

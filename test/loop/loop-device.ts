@@ -1,4 +1,7 @@
-/** Loop devices for tests: root on a kernel that has them, or a printed reason why not. */
+/**
+ * Provides loop devices for tests. They need root and kernel support; otherwise the tests are skipped with a printed
+ * reason.
+ */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdtempSync, openSync, readSync, closeSync, rmSync, truncateSync, writeFileSync } from "node:fs";
@@ -13,7 +16,7 @@ export interface LoopDevice {
   detach(): void;
 }
 
-const folder = mkdtempSync(join(tmpdir(), "corium-loop-"));
+const directory = mkdtempSync(join(tmpdir(), "corium-loop-"));
 let count = 0;
 
 export function sh(...argv: readonly string[]): string {
@@ -23,7 +26,7 @@ export function sh(...argv: readonly string[]): string {
   return result.stdout.trim();
 }
 
-/** Why loop tests can't run here; undefined: they can. */
+/** Returns the reason why loop device tests cannot run on this machine, or undefined if they can. */
 export function whyNoLoop(...tools: readonly string[]): string | undefined {
   if (process.getuid?.() !== 0) return "needs root";
   const missing = ["losetup", "wipefs", "blkid", "lsblk", ...tools].filter((tool) => Bun.which(tool) === null);
@@ -37,13 +40,13 @@ export function whyNoLoop(...tools: readonly string[]): string | undefined {
 }
 
 export function attach(sizeMib: number, sectorBytes = 512): LoopDevice {
-  const file = join(folder, `disk-${(count += 1)}.img`);
+  const file = join(directory, `disk-${(count += 1)}.img`);
   writeFileSync(file, "");
   truncateSync(file, sizeMib * 1024 * 1024);
   return attachFile(file, sectorBytes);
 }
 
-/** The file goes with the device. */
+/** Attaches a file as a loop device. Detaching the device also deletes the file. */
 export function attachFile(file: string, sectorBytes = 512): LoopDevice {
   const path = sh("losetup", "--find", "--show", "--partscan", "--sector-size", String(sectorBytes), file);
   return {
@@ -57,12 +60,12 @@ export function attachFile(file: string, sectorBytes = 512): LoopDevice {
   };
 }
 
-/** What is mounted of the device and its partitions; /dev/loop10 is no part of /dev/loop1. */
+/** Lists the device and those of its partitions that are mounted. /dev/loop10 must not match /dev/loop1. */
 export const mountedNodes = ({ path }: LoopDevice): readonly string[] =>
   sh("mount").match(new RegExp(`^${path}(p\\d+)?(?= )`, "gm")) ?? [];
 
 function digest(path: string): string {
-  // Through the device, so that what is still in its page cache counts as written.
+  // Read through the device, so that data still in its page cache counts as written.
   const hash = createHash("sha256");
   const fd = openSync(path, "r");
   const chunk = new Uint8Array(1024 * 1024);

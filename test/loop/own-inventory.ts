@@ -6,8 +6,8 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 
 /**
- * The inventory of these loop devices alone. Test files run side by side, and while a probe has another file's partition
- * open, the kernel refuses to read that disk's table anew.
+ * Reads the inventory of these loop devices only. Test files run in parallel, and while a probe has another test's
+ * partition open, the kernel refuses to reread that disk's partition table.
  */
 export function readOwnInventory(
   host: Host,

@@ -1,6 +1,7 @@
 /**
- * Peers changed by an apply, on a real wire: three network namespaces, wireguard-go, the real `wg` and `ip`. The node's files,
- * systemd, networkd, resolver and k0s are stand-ins. Each test goes on with what the one before left.
+ * Tests changing peers through an apply on a real network: three network namespaces, wireguard-go, and the real `wg`
+ * and `ip`. The node's files, systemd, networkd, resolver and k0s are fakes. Each test continues from the state that
+ * the previous one left.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { spawnSync } from "node:child_process";
@@ -22,11 +23,11 @@ setDefaultTimeout(300_000);
 
 const needs = ["network namespaces", "wireguard-go", "wg", "ping"];
 const isPossible = needs.every((need) => isMet(need));
-const folder = mkdtempSync(join(tmpdir(), "peers-"));
+const directory = mkdtempSync(join(tmpdir(), "peers-"));
 const env = { PATH: `${process.env["PATH"] ?? ""}:/usr/sbin:/sbin` };
 const newKey = (): string => privateKeyFrom(seededBytes(32));
 
-/** `name`: both its namespace and its interface. */
+/** Creates a site. Its `name` is used for both its namespace and its interface. */
 function site(number: number) {
   const key = newKey();
   return { name: `wgp${process.pid % 10_000}n${number}`, number, key, publicKey: publicKeyOf(key) ?? "" };
@@ -36,20 +37,20 @@ const [node, steady, guest] = [site(1), site(2), site(3)];
 const sharedKey = newKey();
 
 function ip(line: string): string {
-  const ran = spawnSync("ip", line.split(" "), { encoding: "utf8", env });
-  if (ran.status !== 0) throw new Error(`ip ${line}: ${ran.stderr}`);
-  return ran.stdout.trim();
+  const result = spawnSync("ip", line.split(" "), { encoding: "utf8", env });
+  if (result.status !== 0) throw new Error(`ip ${line}: ${result.stderr}`);
+  return result.stdout.trim();
 }
 const inside = ({ name }: Site, line: string): string => ip(`netns exec ${name} ${line}`);
-const shown = (what: string): string => inside(node, `wg show ${node.name} ${what}`);
+const wgShow = (what: string): string => inside(node, `wg show ${node.name} ${what}`);
 const routes = (): string => [4, 6].map((family) => inside(node, `ip -${family} route show proto static`)).join("");
 const reachGuest = (): string => inside(node, "ping -c1 -w60 10.8.0.1");
-function fileOf(secret: string): string {
-  writeFileSync(join(folder, "key"), secret, { mode: 0o600 });
-  return join(folder, "key");
+function writeKeyFile(secret: string): string {
+  writeFileSync(join(directory, "key"), secret, { mode: 0o600 });
+  return join(directory, "key");
 }
 
-/** The steady peer has roamed: it is not at the port that the document names. */
+/** The steady peer has roamed, so it is not at the port that the document names. */
 const STEADY = { publicKey: steady.publicKey, endpoint: "10.0.2.2:9", allowedIPs: ["10.9.0.2/32"] };
 const GUEST = {
   publicKey: guest.publicKey,
@@ -65,19 +66,21 @@ const documentWith = (...peers: readonly object[]): string =>
     wireguard: [{ name: node.name, address: "10.9.0.1/24", listenPort: 51820, generateKey: true, peers }],
   });
 
-const one = gateService(documentWith(STEADY));
-const { fake } = one;
+const service = gateService(documentWith(STEADY));
+const { fake } = service;
 fake.programs.set("journalctl", () => "");
 const commands: string[] = [];
 const exec: Exec = (request) => {
   commands.push(request.argv.join(" "));
   if (request.argv[0] !== "wg" && request.argv[0] !== "ip") return fake.exec(request);
-  const argv = request.argv.map((word) => (word.startsWith(keyFolder.path) ? fileOf(fake.text(word) ?? "") : word));
+  const argv = request.argv.map((word) =>
+    word.startsWith(keyFolder.path) ? writeKeyFile(fake.text(word) ?? "") : word,
+  );
   return realHost().exec({ ...request, argv: ["ip", "netns", "exec", node.name, ...argv] });
 };
 let window = Promise.withResolvers<void>();
 const own = { host: { ...fake, exec }, holdFor: () => window.promise, lastConnection: () => 1 };
-let dependencies = { ...one.dependencies, ...own };
+let dependencies = { ...service.dependencies, ...own };
 const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
 
 function post(...peers: readonly object[]) {
@@ -88,14 +91,14 @@ async function apply(...peers: readonly object[]): Promise<void> {
   expect(await post(...peers)).toMatchObject({ answer: { status: "awaiting-confirmation", restarted: [] } });
 }
 async function confirm(): Promise<void> {
-  const told = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
-  const outcome = await resumeApply(dependencies, one.state().operations.running()?.id ?? "", told);
+  const confirmation = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
+  const outcome = await resumeApply(dependencies, service.state().operations.running()?.id ?? "", confirmation);
   expect(outcome).toMatchObject({ answer: { status: "reconciled" } });
 }
-async function letItPass(): Promise<void> {
+async function expireWindow(): Promise<void> {
   window.resolve();
-  while (one.state().operations.running() !== undefined) await Bun.sleep(5);
-  expect(one.state().operations.list()[0]?.phase).toBe("rolled-back");
+  while (service.state().operations.running() !== undefined) await Bun.sleep(5);
+  expect(service.state().operations.list()[0]?.phase).toBe("rolled-back");
 }
 
 let ping: Bun.Subprocess | undefined;
@@ -105,19 +108,19 @@ beforeAll(async () => {
     const { name, number } = each;
     ip(`netns add ${name}`);
     inside(each, `wireguard-go ${name}`);
-    inside(each, `wg set ${name} private-key ${fileOf(each.key)} listen-port 51820`);
+    inside(each, `wg set ${name} private-key ${writeKeyFile(each.key)} listen-port 51820`);
     ip(`-n ${name} addr add 10.9.0.${number}/24 dev ${name}`);
     ip(`-n ${name} link set ${name} up`);
     if (each === node) continue;
     ip(`-n ${node.name} link add eth${number} type veth peer name eth${number} netns ${name}`);
-    for (const [at, end] of [node, each].entries()) {
-      ip(`-n ${end.name} addr add 10.0.${number}.${at + 1}/24 dev eth${number}`);
+    for (const [index, end] of [node, each].entries()) {
+      ip(`-n ${end.name} addr add 10.0.${number}.${index + 1}/24 dev eth${number}`);
       ip(`-n ${end.name} link set eth${number} up`);
     }
     inside(each, `wg set ${name} peer ${node.publicKey} allowed-ips 10.9.0.1/32`);
   }
   ip(`-n ${guest.name} addr add 10.8.0.1/24 dev ${guest.name}`);
-  inside(guest, `wg set ${guest.name} peer ${node.publicKey} preshared-key ${fileOf(sharedKey)}`);
+  inside(guest, `wg set ${guest.name} peer ${node.publicKey} preshared-key ${writeKeyFile(sharedKey)}`);
   inside(node, `wg set ${node.name} peer ${steady.publicKey} allowed-ips 10.9.0.2/32 endpoint 10.0.2.2:51820`);
   inside(node, `ip route add 10.9.0.2/32 dev ${node.name} proto static`);
   inside(node, "ping -c1 -w60 10.9.0.2");
@@ -127,7 +130,7 @@ beforeAll(async () => {
   await fake.systemd.start("systemd-networkd.service");
   ping = Bun.spawn(["ip", "netns", "exec", node.name, "ping", "-i0.01", "10.9.0.2"], {
     env,
-    stdout: Bun.file(join(folder, "ping")),
+    stdout: Bun.file(join(directory, "ping")),
   });
 });
 afterAll(() => {
@@ -136,13 +139,13 @@ afterAll(() => {
     spawnSync("ip", ["-n", name, "link", "del", name], { env });
     spawnSync("ip", ["netns", "del", name], { env });
   }
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
   removeServices();
 });
 
 testNeeding(
   needs,
-  "no window, a bad key, a range that holds an endpoint, an unknown name: the overlay stays",
+  "leaves the overlay unchanged for a missing confirmation window, a bad key, a range containing an endpoint, or an unknown name",
   async () => {
     const unguarded = await serveApply(dependencies, { ...request, text: documentWith(STEADY, GUEST) });
     expect(unguarded).toMatchObject({ body: { reason: "needs-confirmation" } });
@@ -159,88 +162,96 @@ testNeeding(
   },
 );
 
-testNeeding(needs, "a new peer is reached, and goes with its routes and its key when nobody confirms", async () => {
+testNeeding(needs, "a new peer is reachable, and is rolled back with its routes and key if unconfirmed", async () => {
   const before = routes();
   await apply(STEADY, GUEST);
   reachGuest();
   expect(routes()).toContain("fd08::/64");
-  await letItPass();
-  expect([shown("peers"), routes(), fake.paths(keyFolder.path)]).toEqual([steady.publicKey, before, []]);
+  await expireWindow();
+  expect([wgShow("peers"), routes(), fake.paths(keyFolder.path)]).toEqual([steady.publicKey, before, []]);
   expect(fake.node(netdevPath(node.name))).toMatchObject({ mode: 0o640, owner: "root:systemd-network" });
 });
 
 testNeeding(
   needs,
-  "it gets a new endpoint and another place in the list, though its key's source is gone",
+  "a peer can change its endpoint and list position even after its key's source file is gone",
   async () => {
     await apply(STEADY, GUEST);
     await confirm();
     fake.drop("/run/guest.psk");
-    const prints = () => one.state().baseline.get()?.secretFingerprints;
-    const [print = ""] = Object.values(prints() ?? {});
+    const fingerprints = () => service.state().baseline.get()?.secretFingerprints;
+    const [fingerprint = ""] = Object.values(fingerprints() ?? {});
     inside(guest, `wg set ${guest.name} listen-port 51821`);
     await apply(MOVED, STEADY);
-    expect(shown("endpoints")).toContain("10.0.3.2:51821");
+    expect(wgShow("endpoints")).toContain("10.0.3.2:51821");
     reachGuest();
     await confirm();
-    expect(prints()).toEqual({ [`wireguard[${node.name}].peers[0].presharedKeyFrom`]: print });
+    expect(fingerprints()).toEqual({ [`wireguard[${node.name}].peers[0].presharedKeyFrom`]: fingerprint });
   },
 );
 
-testNeeding(needs, "another preshared key ends its session at once, and is shown nowhere", async () => {
-  const inline = { ...MOVED, presharedKeyFrom: undefined, presharedKey: sharedKey };
-  await apply(inline, STEADY);
-  await confirm();
-  const wrong = newKey();
-  const answer = await post({ ...inline, presharedKey: wrong }, STEADY);
-  expect(shown("preshared-keys")).toContain(wrong);
-  expect(shown("latest-handshakes")).toContain(`${guest.publicKey}\t0`);
-  await letItPass();
-  reachGuest();
-  for (const key of [wrong, sharedKey]) expect(JSON.stringify([answer, commands])).not.toContain(key);
-});
+testNeeding(
+  needs,
+  "a new preshared key ends the session immediately, and never appears in responses or commands",
+  async () => {
+    const inline = { ...MOVED, presharedKeyFrom: undefined, presharedKey: sharedKey };
+    await apply(inline, STEADY);
+    await confirm();
+    const wrong = newKey();
+    const answer = await post({ ...inline, presharedKey: wrong }, STEADY);
+    expect(wgShow("preshared-keys")).toContain(wrong);
+    expect(wgShow("latest-handshakes")).toContain(`${guest.publicKey}\t0`);
+    await expireWindow();
+    reachGuest();
+    for (const key of [wrong, sharedKey]) expect(JSON.stringify([answer, commands])).not.toContain(key);
+  },
+);
 
-testNeeding(needs, "removed, it is brought back by a recovery, and stays away once that is confirmed", async () => {
-  await apply(STEADY);
-  expect(shown("peers")).toBe(steady.publicKey);
-  dependencies = { ...one.reopen("another boot"), ...own };
-  expect(await recoverApplies(dependencies)).toMatchObject({ ok: true });
-  reachGuest();
-  expect(fake.paths(keyFolder.path).map((path) => fake.node(path)?.owner)).toEqual(["root:systemd-network"]);
-  dependencies = {
-    ...dependencies,
-    state: { ...dependencies.state, operations: { ...dependencies.state.operations, abandoned: () => [] } },
-  };
-  await apply(STEADY);
-  await confirm();
-  expect([shown("peers"), routes().includes("10.8.0.0")]).toEqual([steady.publicKey, false]);
-});
+testNeeding(
+  needs,
+  "recovery restores a peer whose removal was unconfirmed, and a confirmed removal is final",
+  async () => {
+    await apply(STEADY);
+    expect(wgShow("peers")).toBe(steady.publicKey);
+    dependencies = { ...service.reopen("another boot"), ...own };
+    expect(await recoverApplies(dependencies)).toMatchObject({ ok: true });
+    reachGuest();
+    expect(fake.paths(keyFolder.path).map((path) => fake.node(path)?.owner)).toEqual(["root:systemd-network"]);
+    dependencies = {
+      ...dependencies,
+      state: { ...dependencies.state, operations: { ...dependencies.state.operations, abandoned: () => [] } },
+    };
+    await apply(STEADY);
+    await confirm();
+    expect([wgShow("peers"), routes().includes("10.8.0.0")]).toEqual([steady.publicKey, false]);
+  },
+);
 
-testNeeding(needs, "through all of that the other peer was never touched, and lost no packet", async () => {
+testNeeding(needs, "the other peer was never touched during these changes, and lost no packets", async () => {
   inside(node, "ping -c2 -w60 10.9.0.2");
   ping?.kill("SIGINT");
   await ping?.exited;
-  const answered = ((await Bun.file(join(folder, "ping")).text()).match(/(?<=icmp_seq=)\d+(?= ttl)/g) ?? []).map(
+  const replies = ((await Bun.file(join(directory, "ping")).text()).match(/(?<=icmp_seq=)\d+(?= ttl)/g) ?? []).map(
     Number,
   );
-  expect(answered.length).toBeGreaterThan(0);
-  expect(answered.toSorted((a, b) => a - b)).toEqual(answered.map((_, at) => at + 1));
+  expect(replies.length).toBeGreaterThan(0);
+  expect(replies.toSorted((a, b) => a - b)).toEqual(replies.map((_, index) => index + 1));
   expect(commands.filter((line) => line.includes(steady.publicKey) || line.includes("reload"))).toEqual([]);
 });
 
-testNeeding(needs, "an undo to a name that resolves no more leaves that name to networkd", async () => {
+testNeeding(needs, "a rollback to a name that no longer resolves leaves that name to networkd", async () => {
   await apply(STEADY, { ...MOVED, presharedKeyFrom: undefined });
   await confirm();
   await apply(STEADY);
   fake.programs.set("getent", () => ({ exitCode: 2 }));
-  await letItPass();
-  expect(shown("peers")).toContain(guest.publicKey);
+  await expireWindow();
+  expect(wgShow("peers")).toContain(guest.publicKey);
   expect(commands).toContain("systemctl reload systemd-networkd.service");
 });
 
 testNeeding(
   needs,
-  "a key that the node makes anew is on the wire at once, and the old one is back unconfirmed",
+  "a regenerated private key takes effect immediately, and the old one returns if unconfirmed",
   async () => {
     await apply(STEADY);
     await confirm();
@@ -248,11 +259,14 @@ testNeeding(
     window = Promise.withResolvers();
     const rotate = { [`wireguard[${node.name}].privateKey`]: null };
     await serveApply(dependencies, { ...request, text: documentWith(STEADY), confirmWithinMs: 60_000, rotate });
-    const made = shown("public-key");
-    expect([made === node.publicKey, publicKeyOf(fake.text(privateKeyPath(node.name)) ?? "")]).toEqual([false, made]);
-    inside(steady, `wg set ${steady.name} peer ${node.publicKey} remove peer ${made} allowed-ips 10.9.0.1/32`);
+    const newPublicKey = wgShow("public-key");
+    expect([newPublicKey === node.publicKey, publicKeyOf(fake.text(privateKeyPath(node.name)) ?? "")]).toEqual([
+      false,
+      newPublicKey,
+    ]);
+    inside(steady, `wg set ${steady.name} peer ${node.publicKey} remove peer ${newPublicKey} allowed-ips 10.9.0.1/32`);
     inside(node, "ping -c1 -w60 10.9.0.2");
-    await letItPass();
-    expect(shown("public-key")).toBe(node.publicKey);
+    await expireWindow();
+    expect(wgShow("public-key")).toBe(node.publicKey);
   },
 );

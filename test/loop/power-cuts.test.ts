@@ -1,6 +1,7 @@
 /**
- * An installation by the real tools onto a disk with a volatile cache: each cut is a flush of its log and a random subset
- * of the writes after it. Hundreds are looked at as the next boot does, some are gone on with.
+ * Tests an installation with the real tools on a disk with a volatile write cache. Each simulated power loss keeps the
+ * writes up to a flush plus a random subset of the later ones. Hundreds of these states are inspected as the next boot
+ * would, and some are resumed.
  */
 // budget: 900 s
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
@@ -38,7 +39,7 @@ afterAll(dropMedium);
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 afterEach(detachAll);
 
-async function logged(): Promise<WriteLog> {
+async function recordInstallation(): Promise<WriteLog> {
   const device = await attachLogged(SIZE_MIB);
   try {
     expect(errorOf(await install([device]))).toBe("");
@@ -54,22 +55,22 @@ async function logged(): Promise<WriteLog> {
 describe.skipIf(reason !== undefined)(
   "an installation [needs root, loop devices, qemu-storage-daemon, /dev/fuse]",
   () => {
-    test("power lost anywhere: nothing is refused, nothing half-made passes for whole, and it goes on to the end", async () => {
-      const log = await logged();
-      const whole = new ReplayedImage(log);
-      whole.finish();
-      const finished = finishedDisk(whole.view(0, sizeBytes));
+    test("after a power loss at any point, the disk is not refused or mistaken for complete, and the installation resumes", async () => {
+      const log = await recordInstallation();
+      const completeImage = new ReplayedImage(log);
+      completeImage.finish();
+      const finished = finishedDisk(completeImage.view(0, sizeBytes));
       const cuts = chooseCuts(log, { count: 300, seed: SEED, isCritical: isTableWrite(sizeBytes) });
-      // The rig writes FAT with mtools, in no order that a kernel would keep: of it nothing is asked.
+      // FAT is not checked, because the rig writes it with mtools, in an order that no kernel would use.
       const check = async (ignoredFlushes: number, limit: number) => {
         const image = new ReplayedImage(log);
         const results = [];
         for (const cut of cuts) {
           image.cutAt({ ...cut, ignoredFlushes });
-          const folder = join(directory, "cut");
+          const cutDirectory = join(directory, "cut");
           results.push({
             cut,
-            ...(await checkInstallCut(image.view(0, sizeBytes), finished, folder, { hasFat: false })),
+            ...(await checkInstallCut(image.view(0, sizeBytes), finished, cutDirectory, { hasFat: false })),
           });
           if (results.filter(({ problems }) => problems.length > 0).length >= limit) break;
         }
@@ -79,13 +80,13 @@ describe.skipIf(reason !== undefined)(
       expect(results.filter(({ problems }) => problems.length > 0)).toEqual([]);
       expect(new Set(results.map(({ found }) => found))).toEqual(new Set(["blank", "begun", "installed"]));
       expect(results.at(-1)?.found).toBe("installed");
-      // The control: disks that ignore flushes are found out.
+      // As a control, the check must catch a disk that ignores flushes.
       expect((await check(12, 1)).some(({ problems }) => problems.length > 0)).toBe(true);
 
-      const begun = results.filter(({ found }) => found === "begun");
-      const stride = Math.ceil(begun.length / 6);
+      const partial = results.filter(({ found }) => found === "begun");
+      const stride = Math.ceil(partial.length / 6);
       const image = new ReplayedImage(log);
-      for (const { cut } of begun.filter((_, index) => index % stride === 0)) {
+      for (const { cut } of partial.filter((_, index) => index % stride === 0)) {
         image.cutAt(cut);
         const device = attachFile(image.view(0, sizeBytes).extract(join(directory, "disk.raw")));
         try {

@@ -1,6 +1,6 @@
 /**
- * Two network namespaces: a node, and a site with a real registry (private CA, password) and a real proxy that logs. The
- * node has a route to the proxy alone.
+ * Creates two network namespaces: a node, and a site with a real registry (private CA, password) and a real proxy that
+ * logs requests. The node can reach only the proxy.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,20 +16,20 @@ export const LOGINS = {
   proxy: { user: "harbour", password: "through4proxy" },
 };
 
-/** Nothing of this machine's own proxy or CAs. */
+/** An environment without this machine's own proxy and CA settings. */
 export const PLAIN_ENVIRONMENT = { PATH: `${process.env["PATH"]}:/usr/sbin:/sbin` };
 
 export function must(argv: readonly string[], env: Readonly<Record<string, string>> = PLAIN_ENVIRONMENT): string {
-  const ran = Bun.spawnSync([...argv], { env });
-  if (ran.exitCode !== 0) throw new Error(`${argv.join(" ")}: ${ran.stderr.toString()}`);
-  return ran.stdout.toString();
+  const result = Bun.spawnSync([...argv], { env });
+  if (result.exitCode !== 0) throw new Error(`${argv.join(" ")}: ${result.stderr.toString()}`);
+  return result.stdout.toString();
 }
 
 export class ProxiedSite {
   readonly folder = mkdtempSync(join(tmpdir(), "corium-site-"));
   readonly #spaces = { node: `cor${process.pid}n`, site: `cor${process.pid}s` };
   readonly #running: Bun.Subprocess[] = [];
-  /** What a pull of `IMAGE` answers with. */
+  /** The image ID that a pull of `TEST_IMAGE` returns. */
   imageId = "";
 
   path = (name: string): string => join(this.folder, name);
@@ -37,7 +37,7 @@ export class ProxiedSite {
   within = (space: "node" | "site", ...argv: readonly string[]): string[] =>
     ["ip", "netns", "exec", this.#spaces[space]].concat(argv);
 
-  /** Its output goes to `NAME.log`. */
+  /** Starts a background process whose stderr goes to `NAME.log`. */
   start(name: string, argv: string[], env: Readonly<Record<string, string>> = PLAIN_ENVIRONMENT): Bun.Subprocess {
     writeFileSync(this.path(`${name}.log`), "");
     const child = Bun.spawn(argv, { env, stdout: "ignore", stderr: Bun.file(this.path(`${name}.log`)) });
@@ -70,7 +70,7 @@ export class ProxiedSite {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  /** The registry's image as `docker save` packs it. */
+  /** Returns the registry's image as a tar in `docker save` format. */
   bundle(): Buffer {
     const listed = [{ Config: "config.json", RepoTags: [`${REGISTRY}/${IMAGE}`], Layers: ["layer.tar"] }];
     writeFileSync(this.path("manifest.json"), JSON.stringify(listed));
@@ -122,8 +122,8 @@ export class ProxiedSite {
     };
     const blob = (kind: string, bytes: Uint8Array | string) => {
       const digest = `sha256:${sha256Of(bytes)}`;
-      const begun = this.#ask("-i", "-X", "POST", `https://${REGISTRY}/v2/${name}/blobs/uploads/`);
-      put(`${/^location: (\S+)/im.exec(begun)?.[1]}&digest=${digest}`, "application/octet-stream", bytes);
+      const uploadResponse = this.#ask("-i", "-X", "POST", `https://${REGISTRY}/v2/${name}/blobs/uploads/`);
+      put(`${/^location: (\S+)/im.exec(uploadResponse)?.[1]}&digest=${digest}`, "application/octet-stream", bytes);
       return { mediaType: `application/vnd.oci.image.${kind}`, digest, size: Buffer.byteLength(bytes) };
     };
     mkdirSync(this.path("layer"));

@@ -1,6 +1,6 @@
 /**
- * Documents that would reach too far, from their text to the bytes of a disk. The disk and the tools that read and erase it
- * are real; the rest of the machine, and the cluster that answers, are stand-ins.
+ * Tests that overly broad documents are refused, from their text down to the bytes on a disk. The disk and the tools
+ * that read and erase it are real; the rest of the machine and the cluster are fakes.
  */
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { diskExecutors } from "../../disks/run-steps.ts";
@@ -17,7 +17,7 @@ import { attach, type LoopDevice, sh, whyNoLoop } from "./loop-device.ts";
 const reason = whyNoLoop("mkfs.ext4", "sfdisk", "partx", "tar");
 if (reason !== undefined) process.stderr.write(`skipped test/loop/refused-documents: ${reason}\n`);
 
-// Real tools on real devices: slow when the machine is busy, and no verdict on the code.
+// Real tools on real devices are slow on a busy machine, which says nothing about the code.
 setDefaultTimeout(120_000);
 
 const attached: LoopDevice[] = [];
@@ -33,7 +33,10 @@ function usedDisk(sizeMib: number): LoopDevice {
   return device;
 }
 
-/** SHA-256 of all bytes and where they lie. tar passes over the holes, of which a system disk has gigabytes. */
+/**
+ * Hashes the disk's bytes and their positions with SHA-256. tar skips the holes, which make up gigabytes of a system
+ * disk.
+ */
 function digest({ path, file }: LoopDevice): string {
   sh("sync", path);
   const packed = Bun.spawnSync(["tar", "--sparse", "--format=gnu", "--mtime=@0", "-cf", "-", file]);
@@ -41,7 +44,7 @@ function digest({ path, file }: LoopDevice): string {
   return Bun.SHA256.hash(packed.stdout, "hex");
 }
 
-/** The step that erases a disk, with the real tools. */
+/** Returns the wipe executor, bound to a host that runs the real tools. */
 function realWipe(host: Host): (typeof diskExecutors)["disk:wipe"] {
   const wipe = diskExecutors["disk:wipe"];
   return {
@@ -51,9 +54,9 @@ function realWipe(host: Host): (typeof diskExecutors)["disk:wipe"] {
   };
 }
 
-async function boot(of: World, device: LoopDevice, more: Partial<BootstrapServices> = {}): Promise<string> {
+async function boot(machine: World, device: LoopDevice, more: Partial<BootstrapServices> = {}): Promise<string> {
   const wipe = { "disk:wipe": realWipe(hostOn([device]).host) };
-  const usual = services(of, more);
+  const usual = services(machine, more);
   await bootstrap({
     ...usual,
     readInventory: () => inventoryOf([device]),
@@ -64,7 +67,7 @@ async function boot(of: World, device: LoopDevice, more: Partial<BootstrapServic
       return { ...all, ...wipe, "install:partition": end };
     },
   });
-  return statusOf(of)?.error?.join("\n") ?? "";
+  return statusOf(machine)?.error?.join("\n") ?? "";
 }
 
 function install(device: LoopDevice, serial: string): Promise<string> {
@@ -80,13 +83,13 @@ const controller = (more: string, selector = "serial: LOOP"): World =>
   world(`role: controller\ndisks: [{name: data, device: {${selector}}, wipe: true, mountPoint: /srv/data}]\n${more}`);
 const ENDPOINT = "cluster: {endpoint: 192.0.2.9}\n";
 
-describe.skipIf(reason !== undefined)("a disk with somebody's files, and wipe: true", () => {
-  test("an unset serial in install.disk erased it; its own serial does", async () => {
+describe.skipIf(reason !== undefined)("a disk with foreign data and wipe: true", () => {
+  test("is not erased for an empty serial in install.disk, but is for its own serial", async () => {
     const device = usedDisk(SIZE_MIB);
     const before = digest(device);
-    const said = await install(device, "");
+    const error = await install(device, "");
     expect(digest(device)).toBe(before);
-    expect(said).toContain("install.disk.serial: serial has no value");
+    expect(error).toContain("install.disk.serial: serial has no value");
     expect(await install(device, "LOOP")).toContain("the test ends after the wipe");
     expect(sh("wipefs", device.path)).toBe("");
   });
@@ -96,24 +99,26 @@ describe.skipIf(reason !== undefined)("a disk with somebody's files, and wipe: t
     ["a join with an unset token", "join:\n  token:\n", undefined, "join has no token"],
     ["join: {}", "join: {}\n", undefined, "join has no token"],
     ["a join whose lines are comments", "join:\n  # paste it here\n", undefined, "join has no token"],
-    ["a founder beside a living cluster", ENDPOINT, undefined, "this cluster exists already"],
-  ])("%s erased it and founded a cluster: refused, and not a byte changes", async (_, more, selector, wanted) => {
+    ["a founding controller whose cluster already exists", ENDPOINT, undefined, "this cluster exists already"],
+  ])("%s is refused, and the disk is unchanged", async (_, more, selector, expected) => {
     const device = usedDisk(64);
     const before = digest(device);
-    const of = controller(more, selector);
-    of.host.setHttp(async ({ url }) => ok({ status: 401, body: Buffer.from('{"kind": "Status", "code": 401}'), url }));
-    const said = await boot(of, device);
+    const machine = controller(more, selector);
+    machine.host.setHttp(async ({ url }) =>
+      ok({ status: 401, body: Buffer.from('{"kind": "Status", "code": 401}'), url }),
+    );
+    const error = await boot(machine, device);
     expect(digest(device)).toBe(before);
-    expect(said).toContain(wanted);
-    expect(of.host.text("/etc/k0s/k0s.yaml")).toBeUndefined();
+    expect(error).toContain(expected);
+    expect(machine.host.text("/etc/k0s/k0s.yaml")).toBeUndefined();
   });
 
-  test("a founder at whose endpoint nobody answers erases it, as it was told to", async () => {
+  test("is erased for a founding controller if nothing responds at its endpoint", async () => {
     const device = usedDisk(64);
-    const of = controller(ENDPOINT);
-    of.host.setHttp(async () => fail("refused", "nobody listens"));
-    expect(await boot(of, device)).toBe("");
+    const machine = controller(ENDPOINT);
+    machine.host.setHttp(async () => fail("refused", "nobody listens"));
+    expect(await boot(machine, device)).toBe("");
     expect(sh("wipefs", device.path)).toBe("");
-    expect(of.host.text("/etc/k0s/k0s.yaml")).toContain("192.0.2.9");
+    expect(machine.host.text("/etc/k0s/k0s.yaml")).toContain("192.0.2.9");
   });
 });

@@ -1,6 +1,7 @@
 /**
- * A real containerd, given the files and the environment that Corium renders, is asked for an image as the kubelet asks. The
- * files lie below a folder of the test, and the test does what systemd and k0s do to start it and to import a bundle.
+ * Gives a real containerd the files and environment that Corium renders, and requests an image as the kubelet does. The
+ * files are below a temporary directory, and the test takes the place of systemd and k0s in starting containerd and
+ * importing a bundle.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
@@ -58,7 +59,7 @@ function writeFiles(blocks: object): void {
   }
 }
 
-/** What systemd makes of the drop-in for k0s, whose children inherit it. */
+/** Computes the environment that systemd builds from the k0s drop-in, which containerd inherits as a child of k0s. */
 function environment(): Record<string, string> {
   const path = `etc/systemd/system/k0scontroller.service.d/${DROP_IN}`;
   const unit = existsSync(site.path(path)) ? site.text(path) : "";
@@ -75,13 +76,16 @@ function environment(): Record<string, string> {
   return read();
 }
 
-/** As k0s 1.36 sets it up. containerd 1 can't read the drop-in: it is given the folder in its own words. */
+/**
+ * Renders the containerd config as k0s 1.36 does. containerd 1.x cannot read the drop-in, so it gets the registry
+ * directory in its own syntax.
+ */
 function settings(): string {
   const table = (name: string, below: string, ...lines: readonly string[]): string =>
     [`[plugins."io.containerd.${name}"${below}]`, ...lines].join("\n");
   const [native, networks] = ['snapshotter = "native"', `conf_dir = "${site.path("containerd/cni")}"`];
-  const isFirst = / v?1\.\d+\./.test(must(["containerd", "--version"]));
-  const own = isFirst
+  const isVersion1 = / v?1\.\d+\./.test(must(["containerd", "--version"]));
+  const own = isVersion1
     ? [
         table("grpc.v1.cri", ".containerd", native),
         table("grpc.v1.cri", ".cni", networks),
@@ -92,21 +96,22 @@ function settings(): string {
         table("cri.v1.runtime", ".cni", networks),
         table("transfer.v1.local", "", `unpack_config = [{ platform = "linux", ${native} }]`),
       ];
-  const head = isFirst ? ["version = 2"] : ["version = 3", `imports = ["${site.path(CONTAINERD_DROP_IN)}"]`];
+  const head = isVersion1 ? ["version = 2"] : ["version = 3", `imports = ["${site.path(CONTAINERD_DROP_IN)}"]`];
   return [...head, ...own, table("internal.v1.opt", "", `path = "${site.path("containerd/opt")}"`)].join("\n");
 }
 
-/** With no image, and with these blocks in the node's document. */
+/** Starts containerd with no images, configured from these document blocks. */
 async function startNode(blocks: object): Promise<void> {
   containerd?.kill("SIGKILL");
   await containerd?.exited;
   rmSync(site.path("containerd"), { recursive: true, force: true });
   writeFiles(blocks);
   writeFileSync(site.path("containerd.toml"), settings());
-  const places = ["root", "state", "address"].map((name) => `--${name}=${site.path(`containerd/${name}`)}`);
-  // containerd makes folders in /run, wherever its own are. `ip netns exec` has given it mounts of its own.
+  const pathFlags = ["root", "state", "address"].map((name) => `--${name}=${site.path(`containerd/${name}`)}`);
+  // containerd always creates directories in /run, so hide the real one. `ip netns exec` has already given it a private
+  // mount namespace.
   const hidden = 'mount -t tmpfs none /run && exec "$@"';
-  const argv = ["sh", "-c", hidden, "-", "containerd", `--config=${site.path("containerd.toml")}`, ...places];
+  const argv = ["sh", "-c", hidden, "-", "containerd", `--config=${site.path("containerd.toml")}`, ...pathFlags];
   containerd = site.start("containerd", site.within("node", ...argv), environment());
   while (!site.text("containerd.log").includes("containerd successfully booted")) {
     if (containerd.exitCode !== null) throw new Error(site.text("containerd.log"));
@@ -114,11 +119,11 @@ async function startNode(blocks: object): Promise<void> {
   }
 }
 
-/** The first field of a protobuf message, shorter than 128 bytes. */
+/** Encodes fewer than 128 bytes as field 1 of a protobuf message. */
 const firstField = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([0x0a, bytes.length]), bytes]);
 
-/** The id of the image, or why there is none. */
-async function ask(method: "PullImage" | "ImageStatus", image = `${REGISTRY}/${IMAGE}`): Promise<string> {
+/** Calls the CRI image service and returns the image ID or the error message. */
+async function callImageService(method: "PullImage" | "ImageStatus", image = `${REGISTRY}/${IMAGE}`): Promise<string> {
   const message = firstField(firstField(Buffer.from(image)));
   const socket = () => createConnection(site.path("containerd/address"));
   const session = connect("http://localhost", { createConnection: socket });
@@ -128,20 +133,20 @@ async function ask(method: "PullImage" | "ImageStatus", image = `${REGISTRY}/${I
     "content-type": "application/grpc",
     te: "trailers",
   });
-  let said = "";
+  let reply = "";
   for (const event of ["response", "trailers"]) {
-    call.on(event, (headers: Record<string, string>) => (said += decodeURIComponent(headers["grpc-message"] ?? "")));
+    call.on(event, (headers: Record<string, string>) => (reply += decodeURIComponent(headers["grpc-message"] ?? "")));
   }
-  call.on("data", (bytes: Buffer) => (said += /sha256:\w+/.exec(bytes.toString())?.[0] ?? ""));
+  call.on("data", (bytes: Buffer) => (reply += /sha256:\w+/.exec(bytes.toString())?.[0] ?? ""));
   call.end(Buffer.concat([Buffer.from([0, 0, 0, 0, message.length]), message]));
   await new Promise((resolve) => call.on("close", resolve));
   session.close();
-  if (!said.includes("not initialized yet")) return said;
+  if (!reply.includes("not initialized yet")) return reply;
   await Bun.sleep(100);
-  return ask(method, image);
+  return callImageService(method, image);
 }
 
-const pull = (image?: string): Promise<string> => ask("PullImage", image);
+const pull = (image?: string): Promise<string> => callImageService("PullImage", image);
 
 const tunnels = (): number => site.text("proxy.log").split(`CONNECT ${REGISTRY}`).length - 1;
 
@@ -154,8 +159,8 @@ testNeeding(needs, "the image is pulled through the proxy, with the registry's C
   expect(site.text("containerd.log")).not.toContain(LOGINS.proxy.password);
 });
 
-/** The bundle's way to k0s's folder, on a machine in memory; what lies there afterwards. */
-async function placed(content: Buffer): Promise<Uint8Array> {
+/** Installs an image bundle into k0s's directory on a fake host and returns the resulting file. */
+async function installBundle(content: Buffer): Promise<Uint8Array> {
   const bundle = { name: "shop", sha256: sha256Of(content) };
   const host = fakeHost({ programs: imagePrograms });
   host.put(pathIn(WAITING_IMAGES, bundle), content);
@@ -166,22 +171,22 @@ async function placed(content: Buffer): Promise<Uint8Array> {
   return read.ok ? read.value : new Uint8Array();
 }
 
-// The kubelet pulls what ImageStatus does not know, and nothing else (IfNotPresent).
-testNeeding(needs, "an image of a bundle is there without a call to anybody", async () => {
+// With IfNotPresent, the kubelet pulls an image only if ImageStatus does not know it.
+testNeeding(needs, "an image from a bundle is available without any network traffic", async () => {
   await startNode({ proxy, registries: [registry()] });
   const sent = () => Number(must(site.within("node", "awk", "/^Tcp: [0-9]/ { print $12 }", "/proc/net/snmp")));
   const before = sent();
-  expect(await ask("ImageStatus")).toBe("");
-  writeFileSync(site.path("placed.tar"), await placed(site.bundle()));
+  expect(await callImageService("ImageStatus")).toBe("");
+  writeFileSync(site.path("placed.tar"), await installBundle(site.bundle()));
   const ctr = ["ctr", "--address", site.path("containerd/address"), "--namespace", "k8s.io"];
   must([...ctr, "images", "import", "--snapshotter", "native", site.path("placed.tar")]);
-  await until("the image is known", async () => (await ask("ImageStatus")) === site.imageId);
+  await until("the image is known", async () => (await callImageService("ImageStatus")) === site.imageId);
   expect(sent()).toBe(before);
   await pull();
   expect(sent()).toBeGreaterThan(before);
 });
 
-testNeeding(needs, "without the CA or with a wrong password it fails, and each is mended with no restart", async () => {
+testNeeding(needs, "a missing CA or a wrong password fails the pull, and each is fixed without a restart", async () => {
   await startNode({ proxy, registries: [registry({ ca: undefined })] });
   expect(await pull()).toContain("certificate signed by unknown authority");
   writeFiles({ proxy, registries: [registry({ password: "that of last year" })] });
@@ -190,18 +195,22 @@ testNeeding(needs, "without the CA or with a wrong password it fails, and each i
   expect(await pull()).toBe(site.imageId);
 });
 
-testNeeding(needs, "trust.certificates does for the CA, and a mirror has the user of its own entry", async () => {
-  const registries = [{ host: "hub.invalid", mirrors: [`https://${REGISTRY}/v2/shop`] }, registry({ ca: undefined })];
-  await startNode({ trust: { certificates: [site.text("ca.pem")] }, proxy, registries });
-  expect(await pull("hub.invalid/till:1")).toBe(site.imageId);
-});
+testNeeding(
+  needs,
+  "trust.certificates can supply the CA, and a mirror uses the credentials of its own entry",
+  async () => {
+    const registries = [{ host: "hub.invalid", mirrors: [`https://${REGISTRY}/v2/shop`] }, registry({ ca: undefined })];
+    await startNode({ trust: { certificates: [site.text("ca.pem")] }, proxy, registries });
+    expect(await pull("hub.invalid/till:1")).toBe(site.imageId);
+  },
+);
 
-testNeeding(needs, "a wrong password of the proxy is refused there", async () => {
+testNeeding(needs, "the proxy refuses a wrong proxy password", async () => {
   await startNode({ proxy: { ...proxy, password: "wrong @ #/" }, registries: [registry()] });
   expect(await pull()).toMatch(/Unauthorized|Proxy Authentication Required/);
 });
 
-/** Corium's own try of the password, in the node's network and with its files. */
+/** Runs Corium's own registry login check in the node's network namespace, with the node's files. */
 function tryLoginWith(blocks: object): unknown {
   writeFiles(blocks);
   const source = (path: string): string => JSON.stringify(join(import.meta.dir, "../..", path));
@@ -214,14 +223,14 @@ function tryLoginWith(blocks: object): unknown {
   return JSON.parse(must(site.within("node", process.execPath, "-e", script)));
 }
 
-testNeeding(needs, "the node tries a password through the proxy, and the proxy's refusal is not the registry's", () => {
+testNeeding(needs, "the login check goes through the proxy, and tells a proxy refusal from a registry refusal", () => {
   expect(tryLoginWith({ proxy, registries: [registry()] })).toEqual({ verdict: "accepted" });
   expect(tryLoginWith({ proxy, registries: [registry({ password: "wrong" })] })).toMatchObject({ verdict: "refused" });
-  const shutOut = { proxy: { ...proxy, password: "wrong" }, registries: [registry()] };
-  expect(tryLoginWith(shutOut)).toEqual({ verdict: "unknown", why: expect.stringContaining("the proxy") });
+  const wrongProxyPassword = { proxy: { ...proxy, password: "wrong" }, registries: [registry()] };
+  expect(tryLoginWith(wrongProxyPassword)).toEqual({ verdict: "unknown", why: expect.stringContaining("the proxy") });
 });
 
-testNeeding(needs, "an exception, and the node's own network, are called directly", async () => {
+testNeeding(needs, "proxy exceptions and the node's own network are contacted directly", async () => {
   await startNode({ proxy: { ...proxy, exceptions: ["198.51.100.0/24"] }, registries: [registry()] });
   const before = site.text("proxy.log");
   expect(await pull()).toContain("network is unreachable");

@@ -1,4 +1,4 @@
-/** A node on a loop device, and live systems of other releases that renew it with the real tools. */
+/** Sets up a node on a loop device, and live systems of other releases that renew it with the real tools. */
 import { spawnSync } from "node:child_process";
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -22,18 +22,18 @@ import { type LoopDevice, sh } from "./loop-device.ts";
 
 export const partition = ({ path }: LoopDevice, number: number): string => `${path}p${number}`;
 
-export function onState<T>(device: LoopDevice, use: (folder: string) => T): T {
-  const folder = lookFolder();
-  sh("mount", partition(device, 7), folder);
+export function onState<T>(device: LoopDevice, use: (path: string) => T): T {
+  const path = lookFolder();
+  sh("mount", partition(device, 7), path);
   try {
-    return use(folder);
+    return use(path);
   } finally {
-    sh("umount", folder);
+    sh("umount", path);
   }
 }
 
-export function withState<T>(folder: string, use: (state: State) => T): T {
-  const opened = openState(nodePaths(folder));
+export function withState<T>(path: string, use: (state: State) => T): T {
+  const opened = openState(nodePaths(path));
   if (!opened.ok) throw new Error(opened.error.message);
   try {
     return use(opened.value);
@@ -42,20 +42,26 @@ export function withState<T>(folder: string, use: (state: State) => T): T {
   }
 }
 
-/** Installed as 0.1.0, with the database of a node that an earlier release brought into service. Gives its k0s. */
+/**
+ * Installs release 0.1.0 with the database of a node that an earlier release bootstrapped. Returns that node's k0s
+ * version.
+ */
 export async function installNode(device: LoopDevice, ...mirror: readonly LoopDevice[]): Promise<string> {
   const error = errorOf(await install([device, ...mirror]));
   if (error !== "") throw new Error(error);
-  return onState(device, (folder) => {
-    const paths = nodePaths(folder);
+  return onState(device, (path) => {
+    const paths = nodePaths(path);
     for (const suffix of ["-wal", "-shm"]) rmSync(`${paths.database}${suffix}`, { force: true });
     writeFileSync(paths.database, releasedDatabase("alone"));
     writeFileSync(paths.marker, "");
-    return withState(folder, (state) => state.baseline.get()?.k0sVersion ?? "");
+    return withState(path, (state) => state.baseline.get()?.k0sVersion ?? "");
   });
 }
 
-/** The rig only pretends md. These are real superblocks, as a disk of a mirrored system has them. */
+/**
+ * Writes real md superblocks, like those on a disk of a mirrored system. The install rig only simulates md and writes
+ * none.
+ */
 export function makeMember(device: LoopDevice, installation: string, role: number, events: number): void {
   for (const array of MIRRORED_ROLES) {
     const path = partition(device, numberOf(array));
@@ -75,15 +81,18 @@ export function makeMember(device: LoopDevice, installation: string, role: numbe
   }
 }
 
-/** A medium, and its boot loader in the same folder; each file differs from that of any other version. */
+/**
+ * Creates boot media for a release, with its bootloader in the same directory. Every file differs from that of any
+ * other version.
+ */
 export function mediumOf(version: string, k0sVersion: string): Medium {
   const directory = lookFolder();
-  for (const folder of [medium, bootFiles]) cpSync(folder, directory, { recursive: true });
+  for (const path of [medium, bootFiles]) cpSync(path, directory, { recursive: true });
   for (const name of ["root.img", "vmlinuz", "initrd", "core.img", "grubx64.efi", "grub.cfg"]) {
     const bytes = readFileSync(join(directory, name));
     writeFileSync(
       join(directory, name),
-      bytes.map((byte, at) => byte ^ version.charCodeAt(at % version.length)),
+      bytes.map((byte, index) => byte ^ version.charCodeAt(index % version.length)),
     );
   }
   const image = { directory, rootBytes: 4 * MIB, rootHash: sha256Of(version), hashOffsetBytes: 3 * MIB };
@@ -106,17 +115,17 @@ export const liveOn = (
   report: () => undefined,
 });
 
-/** `renewed`, `unchanged`, or the error. */
+/** Runs a renewal and returns `renewed`, `unchanged` or the error message. */
 export async function renewed(ports: RenewalPorts, name = "LOOP"): Promise<string> {
-  const done = await renew(ports, name);
-  if (!done.ok) return formatError(done.error);
-  return done.value.isChanged ? "renewed" : "unchanged";
+  const result = await renew(ports, name);
+  if (!result.ok) return formatError(result.error);
+  return result.value.isChanged ? "renewed" : "unchanged";
 }
 
 const output = (...[program = "", ...argv]: readonly string[]): Buffer =>
   spawnSync(program, argv, { maxBuffer: 16 * MIB }).stdout;
 
-/** `esp`, `boot`: a partition or an image of one. */
+/** Reads a file from an ESP. Here and below, the first argument is a partition or an image of one. */
 export const espFile = (esp: string, path: string): Buffer => output("mcopy", "-i", esp, `::/${path}`, "-");
 export const bootFile = (boot: string, name: string): Buffer => output("debugfs", "-R", `cat /${name}`, boot);
 
@@ -130,10 +139,13 @@ export const SLOT_NUMBERS: Readonly<Record<Slot, { readonly boot: number; readon
   B: { boot: 4, root: 6 },
 };
 
-/** Whether a BIOS would start this core image: from the sector that the boot code names, which names its second one. */
-export function startsCore(read: (offset: number, length: number) => Buffer, folder: string): boolean {
+/**
+ * Returns true if a BIOS would boot this core image: the boot code points to its first sector, which points to its
+ * second.
+ */
+export function startsCore(read: (offset: number, length: number) => Buffer, path: string): boolean {
   const sector = read(0x5c, 8).readBigUInt64LE();
-  const wanted = readFileSync(join(folder, "core.img"));
-  wanted.writeBigUInt64LE(sector + 1n, 500);
-  return read(Number(sector) * 512, wanted.length).equals(wanted);
+  const expected = readFileSync(join(path, "core.img"));
+  expected.writeBigUInt64LE(sector + 1n, 500);
+  return read(Number(sector) * 512, expected.length).equals(expected);
 }

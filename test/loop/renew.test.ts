@@ -1,4 +1,7 @@
-/** Renewal of a node on a real block device with the real tools: whole, destroyed, refused, killed, and without power. */
+/**
+ * Tests renewing a node on a real block device with the real tools: on an intact disk, on a damaged one, when refused,
+ * when killed, and on power loss.
+ */
 // budget: 900 s
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -59,7 +62,7 @@ beforeAll(async () => {
   if (reason !== undefined) return;
   const device = blank();
   k0s = await installNode(device);
-  original = saved(device);
+  original = copyDisk(device);
   detachAll();
   next = mediumOf("0.2.0", k0s);
 }, LIMIT_MS);
@@ -70,14 +73,14 @@ afterEach(() => {
   detachAll();
 });
 
-function saved({ file }: Pick<LoopDevice, "file">): string {
+function copyDisk({ file }: Pick<LoopDevice, "file">): string {
   const copy = join(lookFolder(), "disk.raw");
   sh("cp", "--sparse=always", file, copy);
   return copy;
 }
 
 function node(file = original): LoopDevice {
-  const device = attachFile(saved({ file }));
+  const device = attachFile(copyDisk({ file }));
   copies.push(device);
   boot([device]);
   return device;
@@ -92,7 +95,7 @@ const sectorsWrittenTo = (device: LoopDevice, ...numbers: readonly number[]): re
     return stat.trim().split(/\s+/)[6] ?? "";
   });
 
-/** All that a start of the machine reads is the medium's. Gives the kernel arguments. */
+/** Asserts that everything the machine reads at boot comes from the given media, and returns the kernel arguments. */
 function expectToBoot(device: LoopDevice, slot: Slot, { image, version }: Medium): string | undefined {
   const esp = partition(device, 2);
   const [bootPart, root] = [partition(device, SLOT_NUMBERS[slot].boot), partition(device, SLOT_NUMBERS[slot].root)];
@@ -115,7 +118,7 @@ const k0sAhead = (minors: number): string => `v1.${(k0sMinorOf(k0s) ?? 0) + mino
 
 describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", () => {
   test(
-    "writes the other slot and neither the old one nor state nor data; a second time nothing; a later one the first slot",
+    "writes only the other slot; a repeat writes nothing, and a later release goes to the first slot",
     async () => {
       const device = node();
       const before = sectorsWrittenTo(device, 3, 5, 7, 8);
@@ -137,7 +140,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
   );
 
   test(
-    "mends a disk without boot code, ESP and slot; and later only what was destroyed again",
+    "repairs a disk with destroyed boot code, ESP and slot, and later rewrites only what is damaged again",
     async () => {
       const device = node();
       destroy(device.path, 440);
@@ -160,16 +163,16 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
   );
 
   test(
-    "is refused by name, and not a sector is written",
+    "is refused with the reason, and writes no sector",
     async () => {
       const [device, other] = [node(), blank()];
       await installNode(other);
       const refusal = async (from: Medium, name = "LOOP", devices = [device]): Promise<string> => {
         const before = devices.map(sectorsWritten);
-        const said = await renewed(liveOn(devices, from), name);
+        const outcome = await renewed(liveOn(devices, from), name);
         expect(devices.map(sectorsWritten)).toEqual(before);
-        expect(said).toStartWith("the renewal is refused, and nothing was written: ");
-        return said;
+        expect(outcome).toStartWith("the renewal is refused, and nothing was written: ");
+        return outcome;
       };
       expect(await refusal(next, "", [device, other])).toMatch(/none is named\n.*serial LOOP,.*\n.*serial LOOP2,/);
       expect(await refusal(next, "")).toContain("none is named");
@@ -192,27 +195,29 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       expect(swapped).toMatchObject({ ok: false, error: { code: "changed" } });
 
       const upgraded = { good: "B", slots: { B: { version: "0.1.0", k0sVersion: k0sAhead(1) } } };
-      onState(device, (folder) => withState(folder, ({ meta }) => meta.set("releases", JSON.stringify(upgraded))));
+      onState(device, (directory) =>
+        withState(directory, ({ meta }) => meta.set("releases", JSON.stringify(upgraded))),
+      );
       expect(await refusal(next)).toContain(`the data of node1 that ${k0sAhead(1)} has written`);
 
-      onState(device, (folder) => writeFileSync(join(folder, "corium.db"), "rubble"));
+      onState(device, (directory) => writeFileSync(join(directory, "corium.db"), "rubble"));
       expect(await refusal(next)).toContain("does not say what the node ran: the database is damaged");
     },
     LIMIT_MS,
   );
 
   test(
-    "sees a document that is only in the journal of a state that lost power, and leaves the journal as it is",
+    "sees a document that exists only in the filesystem journal after a power loss, and does not replay the journal",
     async () => {
       const running = node();
-      const cut = onState(running, (folder) =>
-        withState(folder, (state) => {
+      const cut = onState(running, (directory) =>
+        withState(directory, (state) => {
           const baseline = state.baseline.get();
           if (baseline === undefined) throw new Error("no baseline");
           const text = "role: single\nofALaterRelease: true\n";
           const document = state.documents.add({ text, origin: "apply", atMs: 1, requester: { kind: "local" } });
           state.baseline.set({ ...baseline, document });
-          return saved(running);
+          return copyDisk(running);
         }),
       );
       const device = node(cut);
@@ -227,7 +232,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
   );
 
   test(
-    "of a mirror starts the arrays of one slot, without the stale disk, and writes nothing to that",
+    "of a mirror assembles one slot's arrays without the stale disk, and writes nothing to that disk",
     async () => {
       const [current, stale] = [blank(), blank()];
       await installNode(current, stale);
@@ -236,19 +241,19 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       makeMember(stale, id, 1, 10);
       boot([current, stale]);
       const { host } = hostOn([current, stale]);
-      const asked: string[] = [];
+      const mdadmCalls: string[] = [];
       const exec: typeof host.exec = (request) => {
         const { argv } = request;
         if (argv[0] !== "mdadm") return host.exec(request);
         if (argv[1] === "--examine") return realHost().exec(request);
-        asked.push(
+        mdadmCalls.push(
           argv[1] === "--assemble" ? `${argv[2]} of ${argv.filter((each) => /partuuid/.test(each)).length}` : "stop",
         );
         return host.exec({ ...request, argv: argv.filter((each) => each !== "--run") });
       };
       const before = [sectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)];
       expect(await renewed(liveOn([current, stale], next, { ...host, exec }), "LOOP2")).toBe("renewed");
-      expect(asked).toEqual(["/dev/md/corium-boot-b of 1", "/dev/md/corium-root-b of 1", "stop", "stop"]);
+      expect(mdadmCalls).toEqual(["/dev/md/corium-boot-b of 1", "/dev/md/corium-root-b of 1", "stop", "stop"]);
       expectToBoot(current, "B", next);
       expect([sectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)]).toEqual(before);
     },
@@ -256,7 +261,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
   );
 
   test(
-    "that is killed after any program that writes is gone on with",
+    "resumes after being killed following any program that writes",
     async () => {
       const writing: number[] = [];
       const counted = node();
@@ -283,13 +288,13 @@ describe.skipIf((reason ?? whyNoLog()) !== undefined)(
   "a renewal that loses power [needs root, loop devices, qemu-storage-daemon, /dev/fuse]",
   () => {
     test(
-      "after any write leaves the old system or the new one, and a whole core image for the BIOS",
+      "leaves either the old or the new system after any write, and always a complete BIOS core image",
       async () => {
         const device = await attachLogged(SIZE_MIB);
         const mark = Buffer.from("the renewal begins");
         try {
           await installNode(device);
-          // Into the gap between the table and the first partition.
+          // Write a marker into the gap between the partition table and the first partition.
           writeFileSync(join(next.image.directory, "mark"), mark);
           sh("dd", `if=${next.image.directory}/mark`, `of=${device.path}`, "bs=4096", "seek=100", "conv=notrunc,fsync");
           expect(await renewed(liveOn([device], next))).toBe("renewed");
@@ -311,23 +316,23 @@ describe.skipIf((reason ?? whyNoLog()) !== undefined)(
           for (let at = begin + ignoredFlushes * 4; at <= log.entries.length; at += 1) {
             image.cutAt({ at, seed: at, ignoredFlushes });
             const disk = image.view(0, SIZE_MIB * MIB);
-            const part = (number: number, of = disk) => {
+            const part = (number: number, view = disk) => {
               const { startBytes = 0, sizeBytes = 0 } = finished.partitions[number - 1] ?? {};
-              return of.part(startBytes, sizeBytes);
+              return view.part(startBytes, sizeBytes);
             };
             const areFinal = (...numbers: readonly number[]): boolean =>
               numbers.every((number) => part(number).fingerprint() === part(number, finished.view).fingerprint());
-            if (![bootFiles, next.image.directory].some((folder) => startsCore(disk.read, folder)))
+            if (![bootFiles, next.image.directory].some((directory) => startsCore(disk.read, directory)))
               found.add("no core");
             if (ignoredFlushes === 0 && !areFinal(3, 5, 7, 8)) found.add("the old system was touched");
-            // The rig writes FAT with mtools, in no order that a kernel would keep: a torn one says nothing.
+            // A torn FAT proves nothing, because the rig writes it with mtools, in an order that no kernel would use.
             const good = envOn(part(2).extract(esp))?.good;
             if (good !== undefined) found.add(good === "A" ? "old" : areFinal(4, 6) ? "new" : "half of the new one");
           }
           return found;
         };
         expect(outcomes(0)).toEqual(new Set(["old", "new"]));
-        // The control: disks that ignore flushes are found out.
+        // As a control, the check must catch a disk that ignores flushes.
         expect([...outcomes(12)].filter((each) => each !== "old" && each !== "new")).not.toEqual([]);
       },
       LIMIT_MS,

@@ -1,4 +1,4 @@
-/** The rescue menu's work from the medium, on a real disk: looking, re-keying, repairing. */
+/** Tests the rescue menu's actions from boot media on a real disk: inspecting, re-keying and repairing. */
 // budget: 120 s
 import { afterEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
@@ -28,7 +28,9 @@ afterEach(() => {
   rmSync(work, { recursive: true, force: true });
 });
 
-/** With the table of an installed disk; only state and data hold anything. */
+/**
+ * Creates a disk with the partition table of an installed system. Only the state and data partitions have filesystems.
+ */
 function installedDisk(): LoopDevice {
   const device = attach(64);
   attached.push(device);
@@ -44,22 +46,22 @@ function installedDisk(): LoopDevice {
   return device;
 }
 
-function mounted<T>(partition: string, use: (folder: string) => T): T {
-  const folder = join(work, "mounted");
-  mkdirSync(folder, { recursive: true });
-  sh("mount", "-t", "ext4", partition, folder);
+function mounted<T>(partition: string, use: (directory: string) => T): T {
+  const directory = join(work, "mounted");
+  mkdirSync(directory, { recursive: true });
+  sh("mount", "-t", "ext4", partition, directory);
   try {
-    return use(folder);
+    return use(directory);
   } finally {
-    sh("umount", folder);
+    sh("umount", directory);
   }
 }
 
 function withState<T>(
-  folder: string,
+  directory: string,
   use: (state: Extract<ReturnType<typeof openState>, { ok: true }>["value"]) => T,
 ): T {
-  const opened = openState(nodePaths(folder));
+  const opened = openState(nodePaths(directory));
   if (!opened.ok) throw new Error(opened.error.message);
   try {
     return use(opened.value);
@@ -102,33 +104,33 @@ function rescueOn({ path }: LoopDevice) {
     paths: nodePaths(join(work, "live"), join(work, "run")),
     boot: { mode: "live" },
     readInventory: async () => ok({ disks: [disk()], arrays: [], unknown: [] }),
-    openState: async (of) => openState(of),
+    openState: async (paths) => openState(paths),
     reKey,
     volumesOf: (state) => nodeVolumes(host, state),
     unlock: unlockVolume,
   });
 }
 
-describe.skipIf(reason !== undefined)("from the medium", () => {
-  test("looking leaves every byte as it was; re-keying forgets the CA on the disk, and nothing stays mounted", async () => {
+describe.skipIf(reason !== undefined)("rescue from boot media", () => {
+  test("inspecting changes nothing; re-keying removes the CA from the disk and leaves nothing mounted", async () => {
     const device = installedDisk();
     const state = `${device.path}p7`;
-    mounted(state, (folder) => {
-      mkdirSync(join(folder, "etc"));
-      writeFileSync(join(folder, "etc/hostname"), "n7\n");
-      withState(folder, (open) =>
+    mounted(state, (directory) => {
+      mkdirSync(join(directory, "etc"));
+      writeFileSync(join(directory, "etc/hostname"), "n7\n");
+      withState(directory, (open) =>
         open.claim.record({ operatorCA: "pem", fingerprint: "SHA256:old", atMs: 1, by: "enroll" }),
       );
     });
     const rescue = rescueOn(device);
     const before = device.digest();
-    const sight = await rescue.look();
-    expect(sight.ok && sight.value.systems).toMatchObject([{ name: "n7", device: state }]);
+    const inspection = await rescue.look();
+    expect(inspection.ok && inspection.value.systems).toMatchObject([{ name: "n7", device: state }]);
     expect(device.digest()).toBe(before);
     expect(await rescue.reKey(state)).toEqual({ ok: true, value: "SHA256:old" });
     expect(mountedNodes(device)).toEqual([]);
-    mounted(state, (folder) =>
-      withState(folder, (open) => {
+    mounted(state, (directory) =>
+      withState(directory, (open) => {
         expect([open.claim.get(), isReKeyed(open)]).toEqual([undefined, true]);
         expect(open.audit.last(1)).toMatchObject([{ route: "rescue re-key", requester: { kind: "console" } }]);
       }),
@@ -136,14 +138,14 @@ describe.skipIf(reason !== undefined)("from the medium", () => {
     expect(await rescue.reKey(state)).toMatchObject({ ok: false, error: { code: "unclaimed" } });
   });
 
-  test("a state without a database is not made one, and a file system whose root is gone is repaired", async () => {
+  test("does not create a missing database, and repairs a filesystem whose root inode is gone", async () => {
     const device = installedDisk();
     const [state, data] = [`${device.path}p7`, `${device.path}p8`];
     const rescue = rescueOn(device);
     expect(await rescue.reKey(state)).toMatchObject({ ok: false, error: { code: "no-state" } });
-    mounted(data, (folder) => writeFileSync(join(folder, "kept"), "x"));
+    mounted(data, (directory) => writeFileSync(join(directory, "kept"), "x"));
     sh("debugfs", "-w", "-R", "clri <2>", data);
-    // The initramfs asks for no more than this, and leaves it unmounted.
+    // The initramfs tries only this automatic repair, and leaves the filesystem unmounted if it fails.
     expect(() => sh("e2fsck", "-p", "-f", data)).toThrow();
     const repaired = await rescue.repair(data);
     expect(repaired.ok && repaired.value.at(-1)).toBe("repaired");

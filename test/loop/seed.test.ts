@@ -1,4 +1,7 @@
-/** Seeds on real block devices with the real tools: what is read, that nothing is written, that nothing stays mounted. */
+/**
+ * Tests reading seeds from real block devices with the real tools: nothing may be written, and nothing may stay
+ * mounted.
+ */
 import { afterAll, afterEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
@@ -35,17 +38,17 @@ interface Node {
   readonly children?: readonly Node[];
 }
 
-/** The real machine, but for lsblk: loop devices are no sticks. */
+/** Creates a real Host with a fake lsblk, so that loop devices appear as USB drives. */
 function hostWith(nodes: readonly Node[]): Host {
   const host = realHost();
   const stdout = JSON.stringify({ blockdevices: nodes });
-  const answer = { exitCode: 0, signal: null, stderr: "", timedOut: false, truncated: false, durationMs: 0 };
+  const success = { exitCode: 0, signal: null, stderr: "", timedOut: false, truncated: false, durationMs: 0 };
   const exec: Host["exec"] = async (request) =>
-    request.argv[0] === "lsblk" ? { ...answer, argv: request.argv, stdout } : host.exec(request);
+    request.argv[0] === "lsblk" ? { ...success, argv: request.argv, stdout } : host.exec(request);
   return { ...host, exec };
 }
 
-const stick = ({ path }: LoopDevice, more: Partial<Node> = {}): Node => ({
+const usbDrive = ({ path }: LoopDevice, more: Partial<Node> = {}): Node => ({
   path,
   type: "disk",
   size: 1,
@@ -62,11 +65,11 @@ function ext4(label: string, fill: (root: string) => void, sizeMib = 8): LoopDev
   return device;
 }
 
-const look = (nodes: readonly Node[], boot?: BootFacts): Promise<Result<SeedReading, AppError>> =>
+const readSeeds = (nodes: readonly Node[], boot?: BootFacts): Promise<Result<SeedReading, AppError>> =>
   seedReader(hostWith(nodes), { folder, ...(boot === undefined ? {} : { boot }) })();
 
 async function read(nodes: readonly Node[], boot?: BootFacts) {
-  const reading = await look(nodes, boot);
+  const reading = await readSeeds(nodes, boot);
   if (!reading.ok) throw new Error(formatError(reading.error));
   const { files, notes } = reading.value;
   return {
@@ -85,7 +88,7 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
     const own = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "role: single\n"));
     const other = ext4("cidata", (root) => writeFileSync(join(root, "user-data"), "#cloud-config\n"));
     const before = [own.digest(), other.digest()];
-    expect((await read([stick(own), stick(other)])).files).toEqual([
+    expect((await read([usbDrive(own), usbDrive(other)])).files).toEqual([
       { origin: `config.yaml on ${own.path} (CORIUM)`, text: "role: single\n" },
       { origin: `user-data on ${other.path} (CIDATA)`, text: "#cloud-config\n" },
     ]);
@@ -93,19 +96,19 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
     expect(isMounted()).toBe(false);
   });
 
-  test("whose journal was never replayed is not replayed by reading it", async () => {
+  test("with a dirty journal is read without replaying the journal", async () => {
     const device = ext4("CORIUM", () => {}, 32);
     const point = mkdtempSync(join(scratch, "dirty-"));
     sh("mount", device.path, point);
     writeFileSync(join(point, "config.yaml"), "role: single\n");
     sh("sync", "--file-system", point);
-    // As it would be found after the plug was pulled: a copy of the disk while it was mounted.
+    // Copy the disk while it is mounted, which is how it would look after a power loss.
     const pulled = attach(32);
     devices.push(pulled);
     sh("dd", `if=${device.path}`, `of=${pulled.path}`, "bs=1M", "status=none");
     sh("umount", point);
     const before = pulled.digest();
-    const { files } = await read([stick(pulled)]);
+    const { files } = await read([usbDrive(pulled)]);
     expect(files.map((file) => file.origin)).toEqual([`config.yaml on ${pulled.path} (CORIUM)`]);
     expect(pulled.digest()).toBe(before);
   });
@@ -113,36 +116,37 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
   test("that is damaged is an error which names it, and nothing stays mounted", async () => {
     const device = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "role: single\n"));
     sh("dd", "if=/dev/zero", `of=${device.path}`, "bs=1M", "count=1", "conv=notrunc", "status=none");
-    const [file] = (await read([stick(device, { label: "CORIUM", fstype: "ext4" })])).files;
+    const [file] = (await read([usbDrive(device, { label: "CORIUM", fstype: "ext4" })])).files;
     expect(file?.text).toContain(`${device.path} can't be mounted`);
     expect(isMounted()).toBe(false);
   });
 
-  test("that is a link, a folder or too large is refused, not followed", async () => {
-    for (const [wanted, fill] of [
+  test("that is a symlink, a directory or too large is refused", async () => {
+    for (const [expected, fill] of [
       ["not a plain file", (root: string) => symlinkSync("/etc/hostname", join(root, "config.yaml"))],
       ["not a plain file", (root: string) => mkdirSync(join(root, "config.yaml"))],
       ["larger than 1 MiB", (root: string) => writeFileSync(join(root, "config.yaml"), "#".repeat(1_048_577))],
     ] as const) {
-      const [file] = (await read([stick(ext4("CORIUM", fill))])).files;
-      expect(file?.text).toContain(wanted);
+      const [file] = (await read([usbDrive(ext4("CORIUM", fill))])).files;
+      expect(file?.text).toContain(expected);
     }
     const full = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "#".repeat(1_048_576)));
-    expect((await read([stick(full)])).files[0]?.text).toHaveLength(1_048_576);
+    expect((await read([usbDrive(full)])).files[0]?.text).toHaveLength(1_048_576);
   });
 
-  test("left mounted by a program that was killed does not stand in the way", async () => {
+  test("left mounted by a killed process can still be read", async () => {
     const device = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "role: single\n"));
     mkdirSync(folder, { recursive: true });
     sh("mount", "-o", "ro", device.path, folder);
-    expect((await read([stick(device)])).files[0]?.text).toBe("role: single\n");
+    expect((await read([usbDrive(device)])).files[0]?.text).toBe("role: single\n");
     expect(isMounted()).toBe(false);
   });
 
-  test("on a partition of the stick that the live system runs from can be read beside it", async () => {
+  test("on a partition of the live system's own USB drive can be read", async () => {
     const device = attach(40);
     devices.push(device);
-    // The live system's filesystem over the whole disk, which a hybrid ISO is too, and a partition behind its end.
+    // Like a hybrid ISO, the live system's filesystem starts at the beginning of the disk, with a partition after its
+    // end.
     sh("mkfs.ext4", "-q", device.path, "16M");
     const label = spawnSync("sfdisk", ["-q", "--wipe", "never", "--no-reread", device.path], {
       input: "label: dos\nstart=40960, size=32768\n",
@@ -157,7 +161,7 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
     const mountPoint = mkdtempSync(join(scratch, "medium-"));
     sh("mount", "-o", "ro", device.path, mountPoint);
     try {
-      const nodes = [stick(device, { rm: false, children: [{ path: part, type: "part", size: 1 }] })];
+      const nodes = [usbDrive(device, { rm: false, children: [{ path: part, type: "part", size: 1 }] })];
       const boot: BootFacts = { mode: "live", medium: { device: device.path, mountPoint } };
       expect((await read(nodes, boot)).files).toEqual([
         { origin: `config.yaml on ${part} (CORIUM)`, text: "role: worker\n" },

@@ -1,4 +1,7 @@
-/** `send-vrrp.ts ID`: announces virtual router ID on eth0 each half second, with both families, as keepalived does each second. */
+/**
+ * `send-vrrp.ts ID` advertises virtual router ID on eth0 over IPv4 and IPv6 every half second. keepalived does so every
+ * second.
+ */
 import { dlopen, ptr } from "bun:ffi";
 
 const libc = dlopen("libc.so.6", {

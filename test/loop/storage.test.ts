@@ -1,4 +1,7 @@
-/** The steps of disks/ on real block devices with the real tools. Arrays need md in the kernel: that is for VMs. */
+/**
+ * Tests the steps in disks/ on real block devices with the real tools. Arrays need md in the kernel, so VM tests cover
+ * them.
+ */
 import { spawn, spawnSync } from "node:child_process";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { filesystemArgv, labelArgv, mkfsArgv } from "../../disks/argv.ts";
@@ -20,7 +23,7 @@ import { readOwnInventory } from "./own-inventory.ts";
 const reason = whyNoLoop("mkfs.ext4", "tune2fs", "e2fsck", "mkfs.xfs", "xfs_admin", "xfs_repair", "sfdisk", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
-// Real tools on real devices: slow when the machine is busy, and no verdict on the code.
+// Real tools on real devices are slow on a busy machine, which says nothing about the code.
 setDefaultTimeout(120_000);
 
 const host = realHost();
@@ -37,20 +40,20 @@ function disk(sizeMib = 64): LoopDevice {
   return device;
 }
 
-function value<T>(result: Result<T, AppError>): T {
+function unwrap<T>(result: Result<T, AppError>): T {
   if (!result.ok) throw new Error(formatError(result.error));
   return result.value;
 }
 
 const bound = <S extends StepBase>(executor: StepExecutor<S>, step: S) => ({
-  check: async () => value(await executor.check(step, context)),
-  run: async () => value(await executor.run(step, context)),
+  check: async () => unwrap(await executor.check(step, context)),
+  run: async () => unwrap(await executor.run(step, context)),
 });
 
-/** Loop devices have neither serial nor links: what stands in for one is the size, and the path that must match. */
+/** Loop devices have no serial number or links, so their path and size identify them. */
 async function inventory(devices: readonly LoopDevice[]): Promise<Inventory> {
   const paths = devices.map((device) => device.path);
-  const read = value(await readOwnInventory(host, { mode: "disk" }, paths));
+  const read = unwrap(await readOwnInventory(host, { mode: "disk" }, paths));
   const disks = read.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   return { ...read, disks };
 }
@@ -80,8 +83,8 @@ const isClean = (device: LoopDevice, filesystem: "ext4" | "xfs"): boolean =>
     filesystem === "ext4" ? ["-fn", device.path] : ["-n", device.path],
   ).status === 0;
 
-/** Starts a program and kills it after so many milliseconds, as a power cut would. */
-async function killed(argv: readonly string[], afterMs: number): Promise<boolean> {
+/** Starts a program and kills it after `afterMs`, to simulate a power loss. Returns true if it was still running. */
+async function runAndKill(argv: readonly string[], afterMs: number): Promise<boolean> {
   const [program = "", ...rest] = argv;
   const child = spawn(program, rest, {
     stdio: "ignore",
@@ -97,7 +100,7 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
   for (const filesystem of ["ext4", "xfs"] as const) {
     const sizeMib = filesystem === "ext4" ? 64 : 512;
 
-    test(`${filesystem}: made with the UUID and label asked for, clean, and done`, async () => {
+    test(`${filesystem}: creates a clean filesystem with the planned UUID and label`, async () => {
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
       const { check, run } = bound(diskExecutors["disk:filesystem"], step);
@@ -110,7 +113,7 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
       );
     });
 
-    test(`${filesystem}: mkfs ended but power went before the label: made again`, async () => {
+    test(`${filesystem}: recreates the filesystem after a power loss between mkfs and the label`, async () => {
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
       const { check, run } = bound(diskExecutors["disk:filesystem"], step);
@@ -125,19 +128,19 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
       const { check, run } = bound(diskExecutors["disk:filesystem"], step);
-      // Slow enough to be hit in the middle: the journal and the inode tables are written out, not left for later.
+      // Make mkfs slow enough to interrupt, by writing the journal and inode tables immediately instead of lazily.
       const slow = filesystem === "ext4" ? ["-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard"] : ["-K"];
       const [program = "", ...rest] = mkfsArgv(step);
-      let cut = 0;
+      let interruptions = 0;
       for (let afterMs = 0; afterMs < 24; afterMs += 3) {
         spawnSync("wipefs", ["-a", device.path]);
-        if (await killed([program, ...slow, ...rest], afterMs)) cut += 1;
+        if (await runAndKill([program, ...slow, ...rest], afterMs)) interruptions += 1;
         expect(await check()).toBe("todo");
         await run();
         expect(await check()).toBe("done");
         expect(isClean(device, filesystem)).toBe(true);
       }
-      expect(cut).toBeGreaterThan(0);
+      expect(interruptions).toBeGreaterThan(0);
     }, 120_000);
 
     test(`${filesystem}: the label alone, or the UUID alone, is not done`, async () => {
@@ -155,7 +158,7 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
   }
 });
 
-/** What a disk may hold, by the tools that put it there. */
+/** The kinds of data a disk may hold, each written by its real tool. */
 const contents: Readonly<Record<string, (device: LoopDevice) => void>> = {
   ext4: (device) => void sh("mkfs.ext4", "-q", "-F", "-L", "photos", device.path),
   "a partition table with a filesystem in it": (device) => partitioned(device),
@@ -167,7 +170,7 @@ const contents: Readonly<Record<string, (device: LoopDevice) => void>> = {
   swap: (device) => void sh("mkswap", device.path),
   "an md 1.0 superblock at the end over ext4": (device) => {
     sh("mkfs.ext4", "-q", "-F", device.path, "32M");
-    superblock10(device);
+    writeMd10Superblock(device);
   },
 };
 
@@ -177,8 +180,8 @@ function partitioned(device: LoopDevice): void {
   if (spawnSync("test", ["-b", part]).status === 0) sh("mkfs.ext4", "-q", "-F", "-L", "inner", part);
 }
 
-/** The kernel here may have no md, so mdadm can't create: the magic and a valid superblock are written by hand. */
-function superblock10(device: LoopDevice): void {
+/** Writes an md 1.0 superblock by hand, because mdadm cannot create an array if the kernel has no md. */
+function writeMd10Superblock(device: LoopDevice): void {
   const sectors = Number(sh("blockdev", "--getsz", device.path));
   const offset = ((sectors - 16) & ~7) * 512;
   const sb = new DataView(new ArrayBuffer(256));
@@ -231,7 +234,7 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
     });
   }
 
-  test("mounted: in use whatever wipe says, and a wipe step that runs nevertheless changes nothing", async () => {
+  test("a mounted disk is reported as in use, and a wipe step that runs anyway changes nothing", async () => {
     const device = disk();
     sh("mkfs.ext4", "-q", "-F", device.path);
     const point = sh("mktemp", "-d");
@@ -252,13 +255,13 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
     }
   });
 
-  test("the inventory of one test file probed the disks of another: it has only those it was given", async () => {
+  test("the test inventory contains only the disks it was given", async () => {
     const own = disk();
     disk();
     expect((await inventory([own])).disks.map(({ path }) => path)).toEqual([own.path]);
   });
 
-  test("another disk behind the path of a step: nothing is written", async () => {
+  test("nothing is written if a step's path now leads to another disk", async () => {
     const device = disk();
     sh("mkfs.ext4", "-q", "-F", device.path);
     const before = device.digest();

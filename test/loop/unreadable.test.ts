@@ -1,4 +1,7 @@
-/** A disk that can't be read whole is never taken for a blank one: real tools, real read errors, each byte compared. */
+/**
+ * Tests that a partly unreadable disk is never mistaken for a blank one. The tools and read errors are real, and every
+ * byte is compared.
+ */
 import { createHash } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
@@ -20,7 +23,7 @@ import { readOwnInventory } from "./own-inventory.ts";
 const reason = whyNoFaults("mkfs.ext4", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop/unreadable: ${reason}\n`);
 
-// Real tools on real devices: slow when the machine is busy, and no verdict on the code.
+// Real tools on real devices are slow on a busy machine, which says nothing about the code.
 setDefaultTimeout(120_000);
 
 const SIZE_MIB = 64;
@@ -33,24 +36,24 @@ afterEach(() => {
 
 interface Faulty {
   readonly device: LoopDevice;
-  /** The digest of the medium itself, below the errors. */
+  /** Returns the digest of the backing file, bypassing the injected errors. */
   readonly digest: () => string;
 }
 
-async function faulty(fill: (path: string) => void, sectors: readonly number[]): Promise<Faulty> {
+async function createFaultyDisk(fill: (path: string) => void, sectors: readonly number[]): Promise<Faulty> {
   const medium = attach(SIZE_MIB);
   attached.push(medium);
   fill(medium.path);
   sh("sync", medium.path);
   sh("losetup", "-d", medium.path);
-  // Only the file is left to remove: the device's number may be another test's by then.
+  // Only remove the file on cleanup, because another test may have the loop device number by then.
   attached.splice(-1, 1, { ...medium, detach: () => rmSync(medium.file) });
   const device = await attachFaulty(medium.file, sectors);
   attached.push(device);
   return { device, digest: () => createHash("sha256").update(readFileSync(medium.file)).digest("hex") };
 }
 
-/** Loop devices have no serial: their path stands in for it. */
+/** Loop devices have no serial number, so their path is used instead. */
 async function inventory(path: string): Promise<{ readonly machine: Inventory; readonly disk: Disk }> {
   const read = await readOwnInventory(host, { mode: "disk" }, [path]);
   if (!read.ok) throw new Error(formatError(read.error));
@@ -62,7 +65,7 @@ async function inventory(path: string): Promise<{ readonly machine: Inventory; r
 
 const ext4 = (path: string): void => void sh("mkfs.ext4", "-q", "-F", path);
 
-/** The first part of NTFS, whose other part is somewhere in the middle of the disk: sector 65536 here. */
+/** Writes an NTFS boot sector that points to a master file table in the middle of the disk, at sector 65536. */
 function ntfs(path: string): void {
   const boot = new Uint8Array(512);
   const view = new DataView(boot.buffer);
@@ -79,7 +82,7 @@ function ntfs(path: string): void {
   Bun.spawnSync(["dd", `of=${path}`, "conv=notrunc"], { stdin: boot });
 }
 
-/** A member of a mirror, whose filesystem begins behind the first MiB. */
+/** The offset of the filesystem on a mirror member, just after the first MiB. */
 const DATA_START = 1024 * 1024;
 function member(path: string): void {
   contents["a member of an md 1.2 array"]?.make({ path } as LoopDevice, SIZE_MIB * 1024 * 1024);
@@ -99,27 +102,33 @@ describe.skipIf(reason !== undefined)("a disk with an unreadable sector", () => 
       "in its array, the search for what is on it",
     ],
     ["in the middle, where a superblock points to", ntfs, 65_536, "was not finished: Input/output error"],
-  ])("%s is no blank disk: refused by name, and not a byte of it changes", async (_, fill, sector, said) => {
-    const { device, digest } = await faulty(fill, [sector]);
-    const before = digest();
-    const { machine, disk } = await inventory(device.path);
-    expect(judgeDisk(disk, machine)).toMatchObject({ usable: false, reason: expect.stringContaining(said) });
-    for (const wipe of [false, true]) {
-      const document = storageDocument({ disks: [plainDisk({ device: device.path, wipe })] });
-      const plan = planStorage({ document, inventory: machine, owned: [], intents: [], uuid: countedUuids() });
-      expect(plan.steps).toEqual([]);
-      expect(plan.findings.find(({ code }) => code === "unreadable")?.message).toContain(`disk ${device.path} (`);
-    }
-    const step = { kind: "disk:wipe", id: "w", title: "wipe", device: { path: device.path }, destroys: [] } as const;
-    const context = { host, secrets: new Map(), report: () => {} };
-    const wipe = diskExecutors["disk:wipe"];
-    expect(await wipe.check(step, context)).toMatchObject({ ok: false, error: { code: "unreadable" } });
-    expect(await wipe.run(step, context)).toMatchObject({ ok: false, error: { code: "unreadable" } });
-    expect(digest()).toBe(before);
-  });
+  ])(
+    "%s is not treated as blank: it is refused with the reason and left unchanged",
+    async (_, fill, sector, expectedReason) => {
+      const { device, digest } = await createFaultyDisk(fill, [sector]);
+      const before = digest();
+      const { machine, disk } = await inventory(device.path);
+      expect(judgeDisk(disk, machine)).toMatchObject({
+        usable: false,
+        reason: expect.stringContaining(expectedReason),
+      });
+      for (const wipe of [false, true]) {
+        const document = storageDocument({ disks: [plainDisk({ device: device.path, wipe })] });
+        const plan = planStorage({ document, inventory: machine, owned: [], intents: [], uuid: countedUuids() });
+        expect(plan.steps).toEqual([]);
+        expect(plan.findings.find(({ code }) => code === "unreadable")?.message).toContain(`disk ${device.path} (`);
+      }
+      const step = { kind: "disk:wipe", id: "w", title: "wipe", device: { path: device.path }, destroys: [] } as const;
+      const context = { host, secrets: new Map(), report: () => {} };
+      const wipe = diskExecutors["disk:wipe"];
+      expect(await wipe.check(step, context)).toMatchObject({ ok: false, error: { code: "unreadable" } });
+      expect(await wipe.run(step, context)).toMatchObject({ ok: false, error: { code: "unreadable" } });
+      expect(digest()).toBe(before);
+    },
+  );
 
-  test("in the middle, where nothing of a filesystem's name is, does not keep anybody from judging it", async () => {
-    const { device } = await faulty(ext4, [70_000]);
+  test("away from any signature can still be probed", async () => {
+    const { device } = await createFaultyDisk(ext4, [70_000]);
     expect(await probeSignatures(host, device.path)).toMatchObject({ ok: true, value: [{ type: "ext4" }] });
   });
 });

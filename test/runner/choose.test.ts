@@ -34,8 +34,8 @@ test.each([
 ])("refuses %s", (line, message) => expect(() => selected(...line.split(" "))).toThrow(message));
 
 test("a wrong command line exits with status 2 and prints the usage", () => {
-  const ran = Bun.spawnSync([process.execPath, "test/run.ts", "--turn", "4"], { cwd: repository });
-  expect([ran.exitCode, ran.stderr.toString()]).toEqual([2, expect.stringMatching(/was removed.*usage: /s)]);
+  const result = Bun.spawnSync([process.execPath, "test/run.ts", "--turn", "4"], { cwd: repository });
+  expect([result.exitCode, result.stderr.toString()]).toEqual([2, expect.stringMatching(/was removed.*usage: /s)]);
 });
 
 test("a slow reader gets the runner's last line", () => {

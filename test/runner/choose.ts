@@ -48,7 +48,7 @@ function parseFilter(name: string | undefined, through: string | undefined): Cas
   return text === undefined ? undefined : { text, includesEarlier: through !== undefined };
 }
 
-/** Throws an error that says what is wrong with the command line. */
+/** Parses the test runner's arguments and selects the test files. Throws if the command line is invalid. */
 export function choose(repository: string, argv: readonly string[]): Choice {
   if (argv.some((word) => /^--turn(=|$)/.test(word)))
     throw new Error(

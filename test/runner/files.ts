@@ -1,4 +1,4 @@
-/** Which test files there are, of which class, and how long each may take. */
+/** Finds the test files, and determines each one's class and time budget. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -13,16 +13,19 @@ export interface TestFile {
   readonly path: string;
   readonly kind: TestClass;
   readonly budgetSeconds: number;
-  /** Starts from the shared test image and its installed disk. The harness tests itself on a small guest instead. */
+  /**
+   * True if the file needs the shared test image and its installed disk. The harness's own tests use a small guest
+   * instead.
+   */
   readonly needsImage: boolean;
   /** A cluster of virtual machines needs the whole host, because starved members lose their elections. */
   readonly isVmCluster: boolean;
 }
 
-/** The fixed set is what `./dev test` runs on every commit. */
+/** Returns true if `./dev test` runs this file on every commit. */
 export const isInFixedSet = ({ kind, path }: TestFile): boolean => kind !== "vm" || path === MAIN_JOB;
 
-const DEFAULT_BUDGET: Readonly<Record<TestClass, number>> = { fast: 240, loop: 300, container: 900, vm: 300 };
+const DEFAULT_BUDGET_SECONDS: Readonly<Record<TestClass, number>> = { fast: 240, loop: 300, container: 900, vm: 300 };
 
 export function classOf(path: string): TestClass {
   if (path.endsWith(".vm.test.ts")) return "vm";
@@ -30,21 +33,27 @@ export function classOf(path: string): TestClass {
   return path.endsWith(".loop.test.ts") ? "loop" : "fast";
 }
 
-/** `// budget: 180 s`, near the top of the file. */
+/**
+ * Reads a test file's time budget in seconds from a comment such as `// budget: 180 s` near its top, or returns the
+ * default for its class.
+ */
 export function budgetOf(text: string, kind: TestClass): number {
   const head = text.split("\n").slice(0, 12).join("\n");
   const declared = /budget: (\d+) s/.exec(head)?.[1];
-  return declared === undefined ? DEFAULT_BUDGET[kind] : Number(declared);
+  return declared === undefined ? DEFAULT_BUDGET_SECONDS[kind] : Number(declared);
 }
 
-/** The repository's files whose names end so. out/ is never entered: a build beside the tests removes folders there. */
-export function findSources(repository: string, ending: string, folder = ""): readonly string[] {
-  return readdirSync(join(repository, folder), { withFileTypes: true })
+/**
+ * Lists the repository's files that have the given suffix. It skips out/, where a concurrent build may be removing
+ * directories.
+ */
+export function findSources(repository: string, suffix: string, directory = ""): readonly string[] {
+  return readdirSync(join(repository, directory), { withFileTypes: true })
     .filter(({ name }) => !name.startsWith(".") && name !== "node_modules" && name !== "out")
     .flatMap((entry) => {
-      const path = join(folder, entry.name);
-      if (entry.isDirectory()) return findSources(repository, ending, path);
-      return path.endsWith(ending) ? [path] : [];
+      const path = join(directory, entry.name);
+      if (entry.isDirectory()) return findSources(repository, suffix, path);
+      return path.endsWith(suffix) ? [path] : [];
     })
     .toSorted();
 }

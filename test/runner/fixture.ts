@@ -9,7 +9,10 @@ export interface Fixture {
   readonly write: (path: string, text: string) => void;
 }
 
-/** Call it inside a test; the repository is removed when that test ends. */
+/**
+ * Creates a temporary repository with these files. Call it inside a test; the repository is removed when that test
+ * ends.
+ */
 export function createFixture(files: Readonly<Record<string, string>>): Fixture {
   const repository = mkdtempSync(join(tmpdir(), "corium-runner-"));
   onTestFinished(() => rmSync(repository, { recursive: true, force: true }));

@@ -15,7 +15,7 @@ export interface Inputs {
   readonly haveChanged: () => boolean;
 }
 
-const ALWAYS = ["bun.lock", "bunfig.toml", "package.json", "tsconfig.json", "dev", "test/runner/preload.ts"];
+const COMMON_INPUTS = ["bun.lock", "bunfig.toml", "package.json", "tsconfig.json", "dev", "test/runner/preload.ts"];
 const SIMULATOR = "test/qemu/k0s-sim/";
 /** These name the root of the repository only to reach tools in out/. */
 const READS_NO_SOURCES = ["test/runner/needs.ts"];
@@ -50,11 +50,11 @@ function stampOf(path: string): string {
 /** Reads the repository once, and returns a function that gives the inputs of a test file. */
 export function scanInputs(repository: string): (file: Pick<TestFile, "path" | "kind">) => Inputs {
   const all = findSources(repository, "");
-  const below = new Map<string, string[]>();
+  const filesUnder = new Map<string, string[]>();
   for (const path of all)
-    for (let at = path; at !== "."; at = dirname(at)) {
-      if (!below.has(at)) below.set(at, []);
-      below.get(at)?.push(path);
+    for (let ancestor = path; ancestor !== "."; ancestor = dirname(ancestor)) {
+      if (!filesUnder.has(ancestor)) filesUnder.set(ancestor, []);
+      filesUnder.get(ancestor)?.push(path);
     }
 
   function readSource(path: string): Source {
@@ -72,15 +72,15 @@ export function scanInputs(repository: string): (file: Pick<TestFile, "path" | "
       return {
         stamp,
         hash,
-        uses: imported.flatMap((name) => below.get(resolve(directory, name)) ?? []),
+        uses: imported.flatMap((name) => filesUnder.get(resolve(directory, name)) ?? []),
         usesRoot: false,
       };
     }
     const isLocated = /\bimport\.meta\.(?!main)/.test(text);
     const targets = named.flatMap((name) => [resolve(directory, name), resolve(".", name)]);
-    const uses = targets.flatMap((target) => below.get(target) ?? []).filter((each) => !each.endsWith(".test.ts"));
+    const uses = targets.flatMap((target) => filesUnder.get(target) ?? []).filter((each) => !each.endsWith(".test.ts"));
     // The name of a data file may be computed, so all data near the source counts.
-    const nearby = isLocated ? (below.get(directory) ?? []).filter((each) => !isCode(each)) : [];
+    const nearby = isLocated ? (filesUnder.get(directory) ?? []).filter((each) => !isCode(each)) : [];
     const namesRoot = isLocated && named.some((name) => name.startsWith("..") && resolve(directory, name) === ".");
     const usesRoot = namesRoot || targets.some((target) => target.startsWith("out/"));
     return { stamp, hash, uses: [...new Set([...uses, ...nearby])], usesRoot };
@@ -89,7 +89,7 @@ export function scanInputs(repository: string): (file: Pick<TestFile, "path" | "
   const sources = new Map(all.map((path) => [path, readSource(path)]));
   return ({ path, kind }) => {
     const bootsImage = kind === "vm" || kind === "container";
-    const reached = new Set([path, ...ALWAYS, ...(bootsImage ? all.filter(isInImage) : [])]);
+    const reached = new Set([path, ...COMMON_INPUTS, ...(bootsImage ? all.filter(isInImage) : [])]);
     for (const each of reached) {
       // A test in the simulator's directory is part of the image's cache key, but nothing runs it there.
       if (each === path || !each.endsWith(".test.ts"))

@@ -1,6 +1,6 @@
 /**
- * What a test needs of the machine it runs on. A test that can't run carries its needs in its name, `[needs root,
- * mdadm]`; the runner prints them, and fails when the machine has all of them after all.
+ * Declares a test's prerequisites on the machine. A test that cannot run lists them in its name, as in `[needs root,
+ * mdadm]`. The runner prints them, and fails if the machine actually meets them all.
  */
 import { test } from "bun:test";
 import { existsSync } from "node:fs";
@@ -8,19 +8,19 @@ import { join } from "node:path";
 
 const repository = join(import.meta.dir, "../..");
 
-/** `./dev test` installs Kubernetes there, where it can. */
+/** `./dev test` installs the Kubernetes binaries in this directory if it can. */
 const kubernetes = join(repository, "out/kubernetes/bin");
 
-/** Before the machine's own: whatever else is called kubectl there. */
+/** A PATH that puts our Kubernetes binaries before any other kubectl on the machine. */
 export const kubernetesPath = `${kubernetes}:${process.env["PATH"] ?? ""}`;
 
-/** Likewise the oldest Node that cctl runs on, with its npm. */
+/** The directory where `./dev test` installs the oldest Node.js that cctl supports, with its npm. */
 export const nodeFolder = join(repository, "out/node/bin");
 
 const PATH = `${kubernetesPath}:/usr/sbin:/sbin`;
 
-/** Words with a meaning of their own; any other need is a program. */
-const special: Readonly<Record<string, () => boolean>> = {
+/** The prerequisites that have their own check. Any other prerequisite is the name of a program. */
+const customChecks: Readonly<Record<string, () => boolean>> = {
   root: () => process.getuid?.() === 0,
   systemd: () => existsSync("/run/systemd/system"),
   "loop devices": () =>
@@ -38,24 +38,24 @@ const special: Readonly<Record<string, () => boolean>> = {
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container tests. The runner sets this variable to the k0s that it has chosen. */
   "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
-  /** Contract tests against a real k0s: K0S=/path. */
+  /** For contract tests against a real k0s, which K0S=/path selects. */
   "a real k0s": () => process.env["K0S"] !== undefined,
-  /** The renewal of a mirrored system, which is too slow to run by default. */
+  /** Enables the test that renews a mirrored system, which is too slow to run by default. */
   CORIUM_VM_MIRRORED: () => process.env["CORIUM_VM_MIRRORED"] !== undefined,
   "the stand-in": () => process.env["K0S"] === undefined,
 };
 
 export function isMet(need: string): boolean {
-  return special[need]?.() ?? Bun.which(need, { PATH }) !== null;
+  return customChecks[need]?.() ?? Bun.which(need, { PATH }) !== null;
 }
 
-/** The needs written in a test's name. */
+/** Parses the prerequisites from the `[needs …]` part of a test's name. */
 export function needsIn(name: string): readonly string[] | undefined {
   const found = /\[needs ([^\]]+)\]/.exec(name)?.[1];
   return found?.split(",").map((need) => need.trim());
 }
 
-/** A test that is skipped, saying why, where one of its needs is not met. */
+/** Defines a test that is skipped, with the reason in its name, if a prerequisite is not met. */
 export function testNeeding(
   needs: readonly string[],
   name: string,

@@ -19,7 +19,7 @@ const XML = `<?xml version="1.0" encoding="UTF-8"?>
   </testsuite>
 </testsuites>`;
 
-const fine = XML.replaceAll(/<failure[\s\S]*?<\/failure>/g, "");
+const passingXml = XML.replaceAll(/<failure[\s\S]*?<\/failure>/g, "");
 const ending = { exitCode: 0, isOverBudget: false, budgetSeconds: 90 } as const;
 const never = (): boolean => false;
 
@@ -34,8 +34,8 @@ describe("a file fails", () => {
   test("when it exits 0 in the middle and leaves no report", () => {
     expect(judge(ending, never)).toMatchObject({ failed: 1, problems: ["ended with 0 and without a report"] });
   });
-  test("when all passed and it still ended badly", () => {
-    expect(judge({ ...ending, xml: fine, exitCode: 1 }, never).failed).toBe(1);
+  test("when every test passed but the exit code is not 0", () => {
+    expect(judge({ ...ending, xml: passingXml, exitCode: 1 }, never).failed).toBe(1);
   });
   test("when it holds no test", () => {
     expect(judge({ ...ending, xml: "<testsuites></testsuites>" }, never).problems).toEqual(["holds no test"]);
@@ -46,15 +46,15 @@ describe("a file fails", () => {
     ]);
   });
   test("when it skipped what this machine could have run", () => {
-    expect(judge({ ...ending, xml: fine }, () => true)).toMatchObject({ failed: 1, skipped: 0 });
+    expect(judge({ ...ending, xml: passingXml }, () => true)).toMatchObject({ failed: 1, skipped: 0 });
   });
-  test("when it skipped without saying why", () => {
-    expect(judge({ ...ending, xml: fine.replace(" [needs root]", "") }, never).failed).toBe(1);
+  test("when it skipped a test without a reason", () => {
+    expect(judge({ ...ending, xml: passingXml.replace(" [needs root]", "") }, never).failed).toBe(1);
   });
 });
 
-test("a file with a justified skip is fine", () => {
-  expect(judge({ ...ending, xml: fine }, never)).toEqual({
+test("a file with a justified skip passes", () => {
+  expect(judge({ ...ending, xml: passingXml }, never)).toEqual({
     passed: 3,
     failed: 0,
     skipped: 1,
@@ -63,7 +63,7 @@ test("a file with a justified skip is fine", () => {
   });
 });
 
-test("needs, classes and budgets are read where they are written", () => {
+test("parses prerequisites, classes and budgets from names and headers", () => {
   expect(needsIn("x [needs root, mdadm]")).toEqual(["root", "mdadm"]);
   expect(needsIn("x")).toBeUndefined();
   expect([classOf("a/b.vm.test.ts"), classOf("b.loop.test.ts"), classOf("c.test.ts")]).toEqual(["vm", "loop", "fast"]);

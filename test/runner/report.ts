@@ -1,9 +1,9 @@
-/** Pure: what a junit report of `bun test` says of one file. */
+/** Evaluates the JUnit report of `bun test` for one file. The code is pure. */
 import { needsIn } from "./needs.ts";
 
 export interface FileReport {
   readonly passed: number;
-  /** Names of the tests. */
+  /** The names of the failed tests. */
   readonly failed: readonly string[];
   readonly skipped: readonly string[];
 }
@@ -38,7 +38,7 @@ export function parseReport(xml: string, isSelected: (name: string) => boolean =
 }
 
 export interface Ending {
-  /** The report's text, when there is one. */
+  /** The text of the JUnit report, if one was written. */
   readonly xml?: string;
   readonly exitCode: number | null;
   readonly isOverBudget: boolean;
@@ -51,15 +51,18 @@ export interface Verdict {
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
-  /** Why it is not fine, for people. */
+  /** Human-readable reasons why the file failed. */
   readonly problems: readonly string[];
-  /** Why tests were skipped. */
+  /** The names of the skipped tests, which include their missing prerequisites. */
   readonly reasons: readonly string[];
 }
 
-/** A file fails too when it left no report, ran nothing, went on too long, or skipped what could have run. */
-export function judge(ending: Ending, isMet: (need: string) => boolean): Verdict {
-  const { xml, pattern } = ending;
+/**
+ * Decides whether a test file passed. Besides failing tests, a file fails if it wrote no report, ran nothing, exceeded
+ * its budget, or skipped a test that could have run.
+ */
+export function judge(outcome: Ending, isMet: (need: string) => boolean): Verdict {
+  const { xml, pattern } = outcome;
   const report = xml === undefined ? undefined : parseReport(xml, (name) => pattern?.test(name) ?? true);
   const problems = (report?.failed ?? []).map((name) => `failed: ${name}`);
   const reasons: string[] = [];
@@ -70,12 +73,12 @@ export function judge(ending: Ending, isMet: (need: string) => boolean): Verdict
     else reasons.push(name);
   }
   const testFailures = problems.length;
-  if (ending.isOverBudget) problems.push(`over its budget of ${ending.budgetSeconds} s`);
-  else if (report === undefined) problems.push(`ended with ${ending.exitCode ?? "a signal"} and without a report`);
+  if (outcome.isOverBudget) problems.push(`over its budget of ${outcome.budgetSeconds} s`);
+  else if (report === undefined) problems.push(`ended with ${outcome.exitCode ?? "a signal"} and without a report`);
   else if (report.passed + report.failed.length + report.skipped.length === 0 && pattern === undefined)
     problems.push("holds no test");
-  else if (ending.exitCode !== 0 && report.failed.length === 0)
-    problems.push(`every test passed, yet it ended with ${ending.exitCode ?? "a signal"}`);
+  else if (outcome.exitCode !== 0 && report.failed.length === 0)
+    problems.push(`every test passed, yet it ended with ${outcome.exitCode ?? "a signal"}`);
   const failed = testFailures + (problems.length > testFailures ? 1 : 0);
   return { passed: report?.passed ?? 0, failed, skipped: reasons.length, problems, reasons };
 }

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { needsIn } from "./needs.ts";
 
 const resultSchema = z.object({
-  /** As `describeCommit` returns it. */
+  /** The commit that the file ran on, in the format of `describeCommit`. */
   commit: z.string(),
   /** Identifies the inputs and settings of the run. It is empty when the result must not be reused. */
   fingerprint: z.string(),
@@ -19,11 +19,11 @@ export type FileResult = z.infer<typeof resultSchema>;
 
 export const DIRTY = "+dirty";
 
-/** Returns the path, without an ending, of a test file's log, report and result. */
+/** Returns the path, without an extension, of a test file's log, report and result. */
 export const outputBase = (repository: string, path: string): string =>
   join(repository, "out/test", path.replaceAll("/", "_"));
 
-/** A result that is missing or damaged counts as not run. */
+/** Reads a test file's last result. A missing or corrupt result counts as not run. */
 export function readResult(repository: string, path: string): FileResult | undefined {
   try {
     return resultSchema.parse(JSON.parse(readFileSync(`${outputBase(repository, path)}.json`, "utf8")));
@@ -38,7 +38,7 @@ export function writeResult(repository: string, path: string, result: FileResult
   renameSync(`${target}.${process.pid}`, target);
 }
 
-/** A pass holds while its inputs are the same and its skipped cases still cannot run. */
+/** A pass can be reused while its inputs are unchanged and its skipped cases still cannot run. */
 export const isStillValid = (result: FileResult, fingerprint: string, isMet: (need: string) => boolean): boolean =>
   result.failed === 0 &&
   result.fingerprint === fingerprint &&

@@ -79,10 +79,10 @@ async function runThrough(file: TestFile, options: FileOptions, text: string): P
 
 export async function runFile(file: TestFile, options: FileOptions): Promise<FileRun> {
   const { cases, repository } = options;
-  const ending =
+  const outcome =
     cases?.includesEarlier === true
       ? await runThrough(file, options, cases.text)
       : await runBun(file, options, cases && new RegExp(escapePattern(cases.text)));
   const output = readFileSync(`${outputBase(repository, file.path)}.log`, "utf8").trimEnd();
-  return { verdict: judge(ending, isMet), output };
+  return { verdict: judge(outcome, isMet), output };
 }

@@ -100,10 +100,10 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
 
   async function run(file: TestFile): Promise<void> {
     if (signal.aborted) return;
-    const beganMs = performance.now();
+    const fileStartMs = performance.now();
     if (file.kind === "vm" || file.kind === "container")
       print(`     …  ${file.path} (at most ${file.budgetSeconds} s)`);
-    const ran = await onAnotherMachine(() => runFile(file, { repository, env, cases, signal }), {
+    const fileRun = await onAnotherMachine(() => runFile(file, { repository, env, cases, signal }), {
       isBroken: ({ verdict, output }) => !signal.aborted && verdict.failed > 0 && output.includes(EMULATOR_FLAW_SAID),
       again: ({ verdict }) => {
         print(`        ${file.path}: ${EMULATOR_FLAW_SAID}; running the whole file again, after`);
@@ -116,11 +116,11 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
     if (signal.aborted) return;
     const inputs = inputsOf(file);
     const wasEdited = inputs.haveChanged();
-    const { passed, failed, reasons } = ran.verdict;
+    const { passed, failed, reasons } = fileRun.verdict;
     const result: FileResult = {
       commit: wasEdited && !commit.endsWith(DIRTY) ? `${commit}${DIRTY}` : commit,
       fingerprint: wasEdited ? "" : fingerprintOf(file, inputs.hash, settings),
-      seconds: (performance.now() - beganMs) / 1000,
+      seconds: (performance.now() - fileStartMs) / 1000,
       passed,
       failed,
       skips: reasons,
@@ -128,7 +128,7 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
     results.set(file.path, result);
     // Passing some cases says nothing about the whole file, but failing one does.
     if (cases === undefined || failed > 0) writeResult(repository, file.path, result);
-    for (const line of formatRun(file, ran, result.seconds, `${results.size}/${files.length}`)) print(line);
+    for (const line of formatRun(file, fileRun, result.seconds, `${results.size}/${files.length}`)) print(line);
   }
 
   const stopped = new Promise<undefined>((resolve) => {
@@ -172,8 +172,8 @@ function printTotals(
   results: ReadonlyMap<string, FileResult>,
 ): number {
   const { files, cases } = choice;
-  const sum = (count: (result: FileResult) => number, of = files): number =>
-    of.flatMap(({ path }) => results.get(path) ?? []).reduce((total, result) => total + count(result), 0);
+  const sum = (count: (result: FileResult) => number, among = files): number =>
+    among.flatMap(({ path }) => results.get(path) ?? []).reduce((total, result) => total + count(result), 0);
   const countSkips = ({ skips }: FileResult): number => skips.length;
   const containers = files.filter(({ kind, path }) => kind === "container" && results.has(path));
   if (k0s !== undefined && containers.length > 0)

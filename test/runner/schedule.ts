@@ -14,37 +14,40 @@ export interface Work {
   readonly buildVmImage: () => Promise<boolean>;
 }
 
-/** No two builds ever run at once, because they would write the same stages of the cache. */
-export async function runScheduled(files: readonly TestFile[], work: Work): Promise<void> {
+/**
+ * Runs the test files in parallel where that is safe. Two image builds never run at once, because they would write the
+ * same cache stages.
+ */
+export async function runScheduled(files: readonly TestFile[], options: Work): Promise<void> {
   // Long files go first, so that none is left running alone at the end.
   const sorted = files.toSorted((a, b) => b.budgetSeconds - a.budgetSeconds);
   const queueOf = (isWanted: (file: TestFile) => boolean): TestFile[] => sorted.filter(isWanted);
   const drain = async (queue: TestFile[], workers = 1): Promise<void> => {
     const worker = async (): Promise<void> => {
-      for (let file = queue.shift(); file !== undefined; file = queue.shift()) await work.run(file);
+      for (let file = queue.shift(); file !== undefined; file = queue.shift()) await options.run(file);
     };
     await Promise.all(Array.from({ length: workers }, worker));
   };
   const runContainers = async (): Promise<void> => {
     const queue = queueOf(({ kind }) => kind === "container");
-    if (queue.length > 0 && (await work.buildContainerImage())) await drain(queue);
+    if (queue.length > 0 && (await options.buildContainerImage())) await drain(queue);
   };
 
   // One worker takes the files that must run one after another, and then helps the others with the fast files.
   const fast = queueOf(({ kind }) => kind === "fast");
   const firstWorker = async (): Promise<void> => {
     await drain(queueOf(({ path }) => path === MAIN_JOB));
-    if (!work.isK0sReal) await runContainers();
+    if (!options.isK0sReal) await runContainers();
     await drain(fast);
   };
-  await Promise.all([firstWorker(), drain(fast, work.jobs - 1)]);
+  await Promise.all([firstWorker(), drain(fast, options.jobs - 1)]);
   await drain(queueOf(({ kind }) => kind === "loop"));
-  if (work.isK0sReal) await runContainers();
+  if (options.isK0sReal) await runContainers();
 
   const others = queueOf(({ kind, path }) => kind === "vm" && path !== MAIN_JOB);
-  const hasImage = others.some(({ needsImage }) => needsImage) && (await work.buildVmImage());
+  const hasImage = others.some(({ needsImage }) => needsImage) && (await options.buildVmImage());
   const runnable = others.filter(({ needsImage }) => hasImage || !needsImage);
   const { together = [], alone = [] } = Object.groupBy(runnable, (file) => (file.isVmCluster ? "alone" : "together"));
-  await drain(together, Math.min(work.jobs, VMS_AT_ONCE));
+  await drain(together, Math.min(options.jobs, VMS_AT_ONCE));
   await drain(alone);
 }

@@ -1,4 +1,4 @@
-/** What Argo CD brings into a cluster, as far as a hand-over looks at it, as JSON for kubectl: the kind, and an Application. */
+/** The Argo CD objects that a handover inspects, as JSON for kubectl: the Application CRD and an Application. */
 
 const ANY_OBJECT = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
 

@@ -1,4 +1,4 @@
-/** The tables of test/testdata/cases. The README there describes their fields. */
+/** Reads a table of cases from test/testdata/cases. The README there describes their fields. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 

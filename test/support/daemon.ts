@@ -1,4 +1,4 @@
-/** The compiled `corium serve` as a unit starts it, each on a state folder of its own. */
+/** Runs the compiled `corium serve` as systemd would, with a separate state directory for each daemon. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
@@ -23,10 +23,10 @@ export interface DaemonProgram {
   readonly folder: string;
   readonly corium: string;
   readonly newStateDir: () => string;
-  /** Until it listens, or until it ends. */
+  /** Starts a daemon and waits until it listens or exits. */
   readonly start: (stateDir?: string, env?: Readonly<Record<string, string>>, cwd?: string) => Promise<Daemon>;
   readonly stop: (daemon: Daemon, signal?: "SIGTERM" | "SIGKILL") => Promise<number>;
-  /** For `beforeAll`, and for `afterAll`. */
+  /** Call `build` in `beforeAll` and `dispose` in `afterAll`. */
   readonly build: () => void;
   readonly dispose: () => Promise<void>;
 }
@@ -58,26 +58,26 @@ export function daemonProgram(): DaemonProgram {
         stderr: "pipe",
       });
       running.add(child);
-      let said = "";
+      let stderr = "";
       const listening = Promise.withResolvers<void>();
       void (async () => {
         for await (const chunk of child.stderr) {
-          said += new TextDecoder().decode(chunk);
-          if (said.includes("listening on port")) listening.resolve();
+          stderr += new TextDecoder().decode(chunk);
+          if (stderr.includes("listening on port")) listening.resolve();
         }
         listening.resolve();
       })();
       await listening.promise;
-      const found = /listening on port (\d+), fingerprint (\S+)/.exec(said);
+      const found = /listening on port (\d+), fingerprint (\S+)/.exec(stderr);
       return {
         stateDir,
         child,
         port: Number(found?.[1] ?? 0),
         fingerprint: found?.[2] ?? "",
-        said: () => said,
+        said: () => stderr,
         async get(path) {
-          const answer = await fetch(`http://localhost${path}`, { unix: join(stateDir, "run/api.sock") });
-          return { status: answer.status, body: (await answer.json()) as Record<string, unknown> };
+          const response = await fetch(`http://localhost${path}`, { unix: join(stateDir, "run/api.sock") });
+          return { status: response.status, body: (await response.json()) as Record<string, unknown> };
         },
         enrolment: () =>
           JSON.parse(readFileSync(join(stateDir, "run/enrolment.json"), "utf8")) as Record<string, string>,
@@ -92,7 +92,7 @@ export function daemonProgram(): DaemonProgram {
   };
 }
 
-/** What a bootstrap with this document leaves in the folder. */
+/** Fills a state directory as a bootstrap with this document would. */
 export function putInService(
   stateDir: string,
   text: string,

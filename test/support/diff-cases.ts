@@ -1,6 +1,6 @@
 /**
- * The cases of `corium diff`, and what they look like through the API of a node that runs the baseline: a dry run answers
- * the plan, or a refusal that names only what it refuses.
+ * Provides the `corium diff` cases and their expected results through the API of a node that runs the baseline. A dry
+ * run returns the plan, or a refusal that lists only the refused fields.
  */
 import { parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
@@ -21,38 +21,41 @@ export const readDiffCases = (): readonly DiffCase[] => readCases<DiffCase>("dif
 
 export type Verdict = Pick<DiffCase, "result" | "removed" | "restarts"> & { readonly fields: readonly string[] };
 
-/** A refusal names only what it refuses. */
-const named = (result: DiffCase["result"], fields: DiffCase["fields"]): readonly string[] =>
+/** Formats the changed fields. A refusal lists only the fields that it refuses. */
+const formatFields = (result: DiffCase["result"], fields: DiffCase["fields"]): readonly string[] =>
   fields
     .filter((field) => result !== "refused" || field.class === "immutable" || field.class === "own-verb")
     .map((field) => `${field.path} ${field.class}`);
 
 export const wantedOf = ({ result, fields, removed, restarts }: DiffCase): Verdict => ({
   result,
-  fields: named(result, fields),
+  fields: formatFields(result, fields),
   removed,
   restarts,
 });
 
-/** The verdict in the answer to `POST /v1/config?dryRun=true`. */
+/** Extracts the verdict from the response to `POST /v1/config?dryRun=true`. */
 export function verdictOf({ status, body }: { readonly status: number; readonly body: unknown }): Verdict {
   if (status === 200) {
     const { status: word, fields, restarted } = body as ApplyAnswer;
     const isGuarded = fields.some((field) => field.class === "guarded");
     const result = word === "unchanged" ? "unchanged" : isGuarded ? "guarded" : "reconcilable";
-    return { result, fields: named(result, fields), removed: [], restarts: restarted };
+    return { result, fields: formatFields(result, fields), removed: [], restarts: restarted };
   }
   const { reason, refused, error } = body as ErrorBody;
   if (reason !== "immutable" && reason !== "patch-overrides") throw new Error(`${status}: ${error}`);
   return {
     result: "refused",
-    fields: named("refused", refused?.fields ?? []),
+    fields: formatFields("refused", refused?.fields ?? []),
     removed: (refused?.removed ?? []).map(({ name }) => name),
     restarts: [],
   };
 }
 
-/** The k0s that the node of a case runs: a node that pins a version enters service with no other. */
+/**
+ * Returns the k0s version that a case's node runs. A node that pins a version can only be bootstrapped with that
+ * version.
+ */
 export function k0sOf({ baseline }: DiffCase): { readonly k0sVersion?: string } {
   const k0sVersion = parseDocument(baseline, { nowMs: Date.now() }).document?.kubernetes.version;
   return k0sVersion === undefined ? {} : { k0sVersion };

@@ -1,7 +1,7 @@
-/** A disk as the inventory shows it, for planners: blank and free, but for what is said. */
+/** Creates an inventory disk for planner tests. It is blank and unused unless `overrides` says otherwise. */
 import type { Disk, DiskIdentity } from "../../lib/core/disk.ts";
 
-export const blankDisk = (path: string, identity: DiskIdentity, more: Partial<Disk> = {}): Disk => ({
+export const blankDisk = (path: string, identity: DiskIdentity, overrides: Partial<Disk> = {}): Disk => ({
   path,
   links: [],
   identity,
@@ -17,5 +17,5 @@ export const blankDisk = (path: string, identity: DiskIdentity, more: Partial<Di
   users: [],
   isBootMedium: false,
   isSystemDisk: false,
-  ...more,
+  ...overrides,
 });

@@ -1,7 +1,9 @@
 import { applyDefaults } from "../../config/defaults.ts";
 import type { Document } from "../../config/document.ts";
 
-/** A block that every document has may be given in part; a list or an optional block is given whole. */
+/**
+ * Overrides for a document. Blocks that every document has may be partial; lists and optional blocks must be complete.
+ */
 export type Changes<T = Document> = {
   readonly [K in keyof T]?: T[K] extends readonly unknown[] ? T[K] : T[K] extends object ? Changes<T[K]> : T[K];
 };
@@ -17,9 +19,12 @@ function merge(base: unknown, changes: unknown): unknown {
   };
 }
 
-/** Maps are merged at every depth, everything else is replaced. */
+/**
+ * Returns a copy of the document with the changes applied. Maps are merged at every depth, and all other values are
+ * replaced.
+ */
 export const changeDocument = (base: Document, changes: Changes): Document => merge(base, changes) as Document;
 
-/** A document as the parser leaves it, with every default filled in; a single node unless `changes` has a role. */
+/** Creates a parsed document with every default filled in. Its role is `single` unless `changes` sets one. */
 export const makeDocument = (changes: Changes = {}): Document =>
   changeDocument(applyDefaults({ role: changes.role ?? "single" }), changes);

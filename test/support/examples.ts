@@ -1,4 +1,4 @@
-/** The annotated documents of docs/examples, and the page that lists them. */
+/** Reads the annotated documents in docs/examples and builds the rows of their index page. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
@@ -9,15 +9,15 @@ export const examplesFolder = join(import.meta.dir, "../../docs/examples");
 export interface Example {
   readonly name: string;
   readonly text: string;
-  /** Its first sentence: the situation that somebody stands in. */
+  /** The first sentence of the example's header comment, which describes its use case. */
   readonly situation: string;
   readonly parsed: ParsedDocument;
 }
 
-/** Certificates of the examples are valid from 2025 to 2075. */
+/** The time at which the examples are parsed. Their certificates are valid from 2025 to 2075. */
 export const examplesNowMs = Date.UTC(2027, 0, 1);
 
-/** All of the folder, so that a new one is covered by every test. */
+/** Reads every example in the directory, so that all tests cover new ones automatically. */
 export function readExamples(): readonly Example[] {
   const names = readdirSync(examplesFolder).filter((name) => name.endsWith(".yaml"));
   return names.toSorted().map((name) => {
@@ -33,7 +33,7 @@ function situationOf(text: string): string {
   return /^.*?\.(?= |$)/.exec(plain)?.[0] ?? "";
 }
 
-/** The blocks that it gives. */
+/** Lists the top-level blocks that an example sets, except `role`. */
 export const blocksOf = ({ parsed }: Example): readonly string[] =>
   Object.keys(parsed.raw as object).filter((block) => block !== "role");
 

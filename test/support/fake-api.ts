@@ -1,4 +1,7 @@
-/** The real API and a real (in-memory) state on a fake host: what is called is what a node would answer. Each answer is held to the OpenAPI page. */
+/**
+ * The real API with a real in-memory state on a fake host, so it responds as a node would. Every response is checked
+ * against the OpenAPI document.
+ */
 import type { Caller } from "../../supervisor/server/caller.ts";
 import { localCaller } from "../../supervisor/server/caller.ts";
 import { caChallenge } from "../../supervisor/server/ca-challenge.ts";
@@ -25,13 +28,13 @@ export interface FakeApi {
   readonly enrolment: Enrolment;
   readonly services: ApiServices;
   readonly pokes: { count: number };
-  /** What the node's own sources hold. */
+  /** The document that the node's own sources provide. */
   own: OwnDocument;
   bootstrap: "idle" | "waiting" | "running" | "failed" | "done";
   applied: ApplyRequest[];
   readonly resumed: (readonly [operation: string, word: string])[];
   outcome: ApplyOutcome;
-  readonly call: (method: string, path: string, more?: CallOptions) => Promise<FakeAnswer>;
+  readonly call: (method: string, path: string, callOptions?: CallOptions) => Promise<FakeAnswer>;
 }
 
 export interface CallOptions {
@@ -130,21 +133,21 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     applied: [],
     resumed: [],
     outcome: { kind: "refused", status: 409, body: { error: "no", reason: "immutable" } },
-    async call(method, path, more = {}) {
-      const caller = more.as ?? localCaller("local");
-      const text = more.text ?? (more.json === undefined ? "" : JSON.stringify(more.json));
-      const bytes = more.bytes ?? new TextEncoder().encode(text);
-      const outgoing = await app.handle(
+    async call(method, path, callOptions = {}) {
+      const caller = callOptions.as ?? localCaller("local");
+      const text = callOptions.text ?? (callOptions.json === undefined ? "" : JSON.stringify(callOptions.json));
+      const bytes = callOptions.bytes ?? new TextEncoder().encode(text);
+      const rawResponse = await app.handle(
         asked(method, path, {
-          ...(more.json === undefined ? {} : { "content-type": "application/json" }),
-          ...more.headers,
+          ...(callOptions.json === undefined ? {} : { "content-type": "application/json" }),
+          ...callOptions.headers,
         }),
         {
           caller,
           recheck: () => caller,
           address: "192.0.2.1",
           connection: 1,
-          signal: () => more.signal ?? new AbortController().signal,
+          signal: () => callOptions.signal ?? new AbortController().signal,
           readBody: async (limit) => (text.length > limit ? err("too-large") : ok(text)),
           readBytes: async (limit, take) => {
             if (bytes.length > limit) return err("too-large");
@@ -153,10 +156,10 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
           },
         },
       );
-      const response = new Response(outgoing.body, outgoing);
+      const response = new Response(rawResponse.body, rawResponse);
       const body = await response.text();
-      const [breach] = breachesOf(method, path, { status: response.status, headers: response.headers, text: body });
-      if (breach !== undefined) throw new Error(breach);
+      const [violation] = breachesOf(method, path, { status: response.status, headers: response.headers, text: body });
+      if (violation !== undefined) throw new Error(violation);
       const isJson = response.headers.get("content-type") === "application/json";
       return {
         status: response.status,

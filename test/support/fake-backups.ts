@@ -1,4 +1,4 @@
-/** What a backup needs of a fake machine: k0s's unit, disks with room, systemd's calendar. */
+/** Equips a fake host for backups with the k0s backup unit, filesystems with free space, and systemd's calendar. */
 import { gzipSync } from "node:zlib";
 import { packTar } from "../../lib/archive/tar.ts";
 import { realBucket } from "../../lib/host/s3.ts";
@@ -14,7 +14,7 @@ import { recordBaseline } from "./in-service.ts";
 
 export const DAY_MS = 86_400_000;
 const GIB = 1024 ** 3;
-/** In all that must never be readable. */
+/** A marker in all backup content, so that tests can check that it never appears unencrypted. */
 export const CLEAR = "in-the-clear";
 
 export interface FakeBackups {
@@ -24,7 +24,7 @@ export interface FakeBackups {
   readonly free: Map<string, number>;
   /** The files in k0s's archive, by name. */
   readonly members: Map<string, string | Uint8Array>;
-  /** What k0s says instead. */
+  /** If set, k0s fails with this error instead of writing an archive. */
   refusal: string | undefined;
 }
 
@@ -39,7 +39,10 @@ const UNIT: FakeUnit = {
   journal: [],
 };
 
-/** The archive is not compressed, so a test can search for `CLEAR` in it and choose its size. */
+/**
+ * Builds the archive that the fake k0s writes. It is not compressed, so a test can search it for `PLAINTEXT_MARKER` and
+ * control its size.
+ */
 export const archiveOf = ({ members }: FakeBackups): Uint8Array =>
   gzipSync(
     packTar(
@@ -86,7 +89,7 @@ export function fitBackups(host: FakeHost, state: State): FakeBackups {
   host.programs.set("findmnt", () =>
     JSON.stringify({ filesystems: [...fake.free].map(([target, avail]) => ({ target, size: GIB, avail })) }),
   );
-  // Every schedule is `daily` here.
+  // The fake treats every schedule as `daily`.
   host.programs.set("systemd-analyze", ({ argv }) => {
     const baseMs = Number(argv[2]?.split("@")[1]) * 1000;
     const day = new Date(baseMs + DAY_MS).toISOString().slice(0, 10);
@@ -96,7 +99,7 @@ export function fitBackups(host: FakeHost, state: State): FakeBackups {
   return fake;
 }
 
-/** A node `n1` in service with this document, and a secret. */
+/** Creates a bootstrapped fake node `n1` with this document and one secret, ready for backups. */
 export function backupNode(document: string, options: FakeHostOptions = {}): FakeBackups {
   const host = fakeHost({
     programs: { k0s: fakeK0s({ slowness: 0 }).program },

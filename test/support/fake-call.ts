@@ -1,30 +1,33 @@
-/** One call of a port of a fake machine: counted, recorded, and the place where power is lost or a disk fails. */
+/**
+ * Wraps one call to a fake host. The call is counted and recorded, and a power loss or disk failure can be injected
+ * there.
+ */
 export type Call = <T>(name: string, work: () => T | Promise<T>, failure?: () => T) => Promise<T>;
 
-/** Power was lost. Thrown, because no code may handle it. */
+/** Signals a simulated power loss. It is thrown rather than returned, because no production code may handle it. */
 export class MachineDied extends Error {
   constructor(call: string) {
     super(`power lost at ${call}`);
   }
 }
 
-/** What happens to a call: power goes before it, in the middle of it or after it; or it fails with no effect. */
+/** The fault injected into a call: a power loss before, during or after it, or a failure with no effect. */
 export type Fate = "before" | "during" | "after" | "fails";
 
 export interface Calls {
   readonly call: Call;
   readonly names: readonly string[];
   readonly isDead: boolean;
-  /** Power is about to go in the middle of this very call: programs leave their work unfinished. */
+  /** True if power will be lost during the current call, so fake programs should leave their work unfinished. */
   readonly isTearing: boolean;
-  /** The `count`-th call from now. */
+  /** Injects a fault into the `count`-th call from now. */
   fateAt(count: number, fate: Fate): void;
   revive(): void;
 }
 
 export function countCalls(onCall?: () => void): Calls {
   const names: string[] = [];
-  let coming: { count: number; readonly fate: Fate } | undefined;
+  let pending: { count: number; readonly fate: Fate } | undefined;
   let isDead = false;
   let isTearing = false;
   const die = (name: string): never => {
@@ -40,19 +43,19 @@ export function countCalls(onCall?: () => void): Calls {
       return isTearing;
     },
     fateAt: (count, fate) => {
-      coming = { count, fate };
+      pending = { count, fate };
     },
     revive: () => {
       isDead = false;
       isTearing = false;
-      coming = undefined;
+      pending = undefined;
     },
     async call(name, work, failure) {
       if (isDead) throw new MachineDied(name);
       onCall?.();
       names.push(name);
-      if (coming !== undefined) coming.count -= 1;
-      const fate = coming?.count === 0 ? coming.fate : undefined;
+      if (pending !== undefined) pending.count -= 1;
+      const fate = pending?.count === 0 ? pending.fate : undefined;
       if (fate === "before") die(name);
       await Promise.resolve();
       if (fate === "fails" && failure !== undefined) return failure();

@@ -1,6 +1,6 @@
 /**
- * What k0s makes of its charts, as it was seen to: objects when it starts, helm at work on each of them, tries that come
- * further and further apart, and what it never gets out of by itself.
+ * Simulates how k0s was observed to handle charts: it creates Chart objects at startup, runs Helm on each, retries with
+ * growing delays, and gets stuck in certain states.
  */
 import { parse } from "yaml";
 import { sha256Of } from "../../lib/core/sha256.ts";
@@ -19,7 +19,7 @@ interface Chart {
   spec: Spec;
   status: Record<string, unknown>;
   generation: number;
-  /** The generation of the spec that helm was last given. */
+  /** The spec generation that Helm last processed. */
   seen: number;
   failures: number;
   nextMs: number;
@@ -35,16 +35,18 @@ interface Configured {
 
 export interface FakeCharts {
   readonly objects: Map<string, Chart>;
-  /** Helm's words for what it can't install or upgrade; undefined lets it. */
+  /**
+   * Returns Helm's error message for a chart that should fail to install or upgrade, or undefined to let it succeed.
+   */
   fails: (spec: Spec, isFirst: boolean) => string | undefined;
-  /** Records of upgrades that are not over: `NAMESPACE RELEASE VERSION`, and since when. */
+  /** Helm's records of unfinished upgrades, mapping `NAMESPACE RELEASE VERSION` to the start time. */
   readonly pending: Map<string, number>;
-  /** How often helm installed or upgraded something. */
+  /** The number of successful Helm installs and upgrades. */
   releases: number;
-  /** k0s was started anew, or time has passed. */
+  /** Reconciles the charts after k0s has restarted or time has passed. */
   look(fake: FakeHost, startedPid: number): void;
   patch(fake: FakeHost, args: readonly string[]): string | Partial<ExecResult>;
-  /** `kubectl delete chart` without waiting. */
+  /** Simulates `kubectl delete chart --wait=false`. */
   remove(name: string, atMs: number): void;
   list(): readonly object[];
 }
@@ -64,7 +66,7 @@ export function fakeCharts(): FakeCharts {
     unit?.journal.push("Started k0scontroller.service - k0s - Zero Friction Kubernetes.");
     isHelmRunning = true;
     for (const { name, namespace = "", version, values = "" } of configured) {
-      // Pasted into YAML as it stands.
+      // k0s pastes the version into YAML unquoted, so it can be parsed as a number.
       const read: unknown = version === undefined ? undefined : parse(version);
       if (typeof read === "number") {
         isHelmRunning = false;
@@ -89,18 +91,18 @@ export function fakeCharts(): FakeCharts {
     const nowMs = fake.clock.nowMs();
     if (chart.generation === chart.seen && nowMs < chart.nextMs) return;
     chart.seen = chart.generation;
-    const error = work(name, chart);
+    const error = runHelm(name, chart);
     chart.failures = error === undefined ? 0 : chart.failures + 1;
     chart.nextMs =
       error === undefined ? Number.POSITIVE_INFINITY : nowMs + Math.min(1_000_000, 5 * 2 ** chart.failures);
     if (error === undefined || chart.leavingSinceMs !== undefined) return;
-    // The digest is written after a failure too.
+    // k0s writes the values hash after a failure too.
     Object.assign(chart.status, { error, updated: new Date(nowMs).toISOString(), valuesHash: hashOf(chart.spec) });
   }
 
   const hashOf = (spec: Spec): string => sha256Of(spec.releaseName + spec.values);
 
-  function work(name: string, chart: Chart): string | undefined {
+  function runHelm(name: string, chart: Chart): string | undefined {
     const { spec, status, leavingSinceMs } = chart;
     const isFirst = status["releaseName"] === undefined;
     if (leavingSinceMs !== undefined) {
@@ -108,19 +110,19 @@ export function fakeCharts(): FakeCharts {
       charts.objects.delete(name);
       return undefined;
     }
-    const fits =
+    const isUpToDate =
       status["namespace"] === spec.namespace &&
       status["version"] === spec.version &&
       (status["error"] ?? "") === "" &&
       status["valuesHash"] === hashOf(spec);
-    if (!isFirst && fits) return undefined;
-    const isHeldUp = [...charts.pending.keys()].some((key) => key.startsWith(`${spec.namespace} ${name} `));
-    const failure = isHeldUp && !isFirst ? BUSY : charts.fails(spec, isFirst);
+    if (!isFirst && isUpToDate) return undefined;
+    const isBlocked = [...charts.pending.keys()].some((key) => key.startsWith(`${spec.namespace} ${name} `));
+    const failure = isBlocked && !isFirst ? BUSY : charts.fails(spec, isFirst);
     if (failure !== undefined) return failure;
     charts.releases += 1;
     Object.assign(status, {
       releaseName: name,
-      // An upgrade moves nothing.
+      // An upgrade never moves a release to another namespace.
       namespace: isFirst ? spec.namespace : status["namespace"],
       version: spec.version ?? "9.9.9",
       revision: isFirst ? 1 : Number(status["revision"]) + 1,
@@ -146,7 +148,8 @@ export function fakeCharts(): FakeCharts {
       const chart = charts.objects.get(name);
       if (chart === undefined) return { exitCode: 1, stderr: `Error from server (NotFound): ${name} not found\n` };
       const change = JSON.parse(args.at(-1) ?? "{}") as { spec?: Partial<Spec>; status?: Record<string, unknown> };
-      // Each door takes its own half, and drops the other in silence.
+      // A patch to the status subresource changes only the status, and any other patch only the spec. The rest is
+      // silently dropped.
       if (args.includes("--subresource=status")) Object.assign(chart.status, change.status);
       else if (change.spec !== undefined) {
         const spec = { ...chart.spec, ...change.spec };

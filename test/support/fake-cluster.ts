@@ -1,28 +1,28 @@
-/** A cluster as a machine that wants to join hears it: the join API on 9443, and the API server on 6443. */
+/** A fake cluster as a joining machine sees it: the k0s join API on port 9443 and the API server on port 6443. */
 import { appError } from "../../lib/core/app-error.ts";
 import type { Http, HttpRequest } from "../../lib/core/ports.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 
 export interface FakeCluster {
-  /** What the Kubernetes API holds: Node objects by name, members of etcd as k0s lists them. */
+  /** The Node objects by name. `members` holds the etcd members as k0s lists them. */
   readonly nodes: Map<string, object>;
   members: readonly object[] | undefined;
-  /** The token is none that the cluster knows. */
+  /** If true, the cluster rejects the join token. */
   isTokenRefused: boolean;
   /** The version of its API server. */
   version: string;
-  /** Names in kube-system. */
+  /** The names of the ConfigMaps in kube-system. */
   readonly configMaps: Set<string>;
   /** The stack that the cluster has recorded as handed over. */
   handedOver?: string | undefined;
-  /** Requests that find nobody before somebody answers. */
+  /** The number of requests to refuse before the cluster starts responding. */
   silentFor: number;
-  /** Instead of everything. */
+  /** If set, every request gets this HTTP status. */
   status?: number;
-  /** Who answers can't prove to be of the cluster. */
+  /** If true, the server's certificate is not signed by the cluster's CA. */
   isForeign: boolean;
-  /** Its certificate has ended. */
+  /** If true, the server's certificate has expired. */
   isExpired: boolean;
   readonly asked: readonly string[];
   readonly http: Http;
@@ -33,15 +33,15 @@ export function fakeCluster(authority?: KeyPair): FakeCluster {
   const json = (status: number, value: unknown) => ({ status, body: new TextEncoder().encode(JSON.stringify(value)) });
   const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-  const answer = ({ url, bearer, identity, post }: HttpRequest) => {
+  const respond = ({ url, bearer, identity, post }: HttpRequest) => {
     const { port, pathname } = new URL(url);
     if (cluster.status !== undefined) return json(cluster.status, {});
     if (identity === undefined && (cluster.isTokenRefused || bearer === undefined)) return json(401, {});
     if (port === "9443" && pathname === "/v1beta1/ca" && authority !== undefined)
       return json(200, { cert: base64(authority.certificate), key: base64(authority.privateKey) });
     if (pathname.endsWith("/certificatesigningrequests") && post !== undefined) {
-      const asks = base64("-----BEGIN CERTIFICATE REQUEST-----").slice(0, -2);
-      return post.includes(asks) ? json(201, { metadata: { name: "corium-join-x" } }) : json(422, {});
+      const csrPrefix = base64("-----BEGIN CERTIFICATE REQUEST-----").slice(0, -2);
+      return post.includes(csrPrefix) ? json(201, { metadata: { name: "corium-join-x" } }) : json(422, {});
     }
     if (pathname.endsWith("/certificatesigningrequests/corium-join-x"))
       return json(200, { status: { certificate: base64("a certificate") } });
@@ -76,7 +76,7 @@ export function fakeCluster(authority?: KeyPair): FakeCluster {
       }
       if (cluster.isExpired) return err(appError("tls-expired", `the certificate of ${request.url} has expired`));
       if (cluster.isForeign) return err(appError("tls", "the certificate is not trusted"));
-      return ok({ ...answer(request), url: request.url });
+      return ok({ ...respond(request), url: request.url });
     },
   };
   return cluster;

@@ -1,6 +1,6 @@
 /**
- * The files of a fake machine: what the Files port wrote is durable, what programs put there only after a sync; /etc and
- * /run are made anew at each boot.
+ * The filesystem of a fake host. Writes through the Files port are durable immediately, and writes by programs only
+ * after a sync. /etc and /run are recreated on every boot.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
@@ -16,11 +16,11 @@ import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 export interface FakeFilesOptions {
   readonly call: Call;
-  /** The image and the hardware: there at each boot, also under /etc and /run. */
+  /** The files that the image and hardware provide. They are present on every boot, even in /etc and /run. */
   readonly image: Readonly<Record<string, string | Uint8Array>>;
   readonly keptEtc: string | undefined;
   readonly nowMs: () => number;
-  /** Told of each path that the port made durable, or removed. */
+  /** Called for each path that the Files port writes durably or removes. */
   readonly onWrite?: (path: string, node: FakeNode | undefined) => void;
 }
 
@@ -40,11 +40,11 @@ const CHUNK_BYTES = 50_001;
 
 const VOLATILE = ["/etc/", "/run/", "/tmp/"];
 
-export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeFilesOptions): FakeFiles {
+export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: FakeFilesOptions): FakeFiles {
   const encoder = new TextEncoder();
   const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
   const image = new Map<string, FakeNode>();
-  for (const [path, content] of Object.entries(given)) {
+  for (const [path, content] of Object.entries(imageFiles)) {
     image.set(path, fileNode(typeof content === "string" ? encoder.encode(content) : content, 0o644));
   }
   let live = new Map(image);
@@ -54,18 +54,18 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
     return { kind: "file", content, mode, owner, mtimeMs: nowMs() };
   }
 
-  /** Every method can fail as a disk does. */
-  const called = <T>(name: string, work: () => Result<T, AppError>): Promise<Result<T, AppError>> =>
+  /** Wraps a method so that a disk I/O error can be injected into it. */
+  const tracked = <T>(name: string, work: () => Result<T, AppError>): Promise<Result<T, AppError>> =>
     call(name, work, () =>
       err(appError("EIO", `${name.split(" ")[1] ?? name} can't be read or written: the disk fails`)),
     );
 
-  const normal = (path: string): string => (path.length > 1 ? path.replace(/\/+$/, "") : path);
+  const normalize = (path: string): string => (path.length > 1 ? path.replace(/\/+$/, "") : path);
   const hasBelow = (map: Map<string, FakeNode>, path: string): boolean =>
     [...map.keys()].some((other) => other.startsWith(path === "/" ? "/" : `${path}/`));
   const resolve = (path: string, depth = 0): string => {
-    const node = live.get(normal(path));
-    if (node?.kind !== "symlink" || node.target === undefined || depth > 10) return normal(path);
+    const node = live.get(normalize(path));
+    if (node?.kind !== "symlink" || node.target === undefined || depth > 10) return normalize(path);
     const base = path.slice(0, path.lastIndexOf("/"));
     return resolve(
       node.target.startsWith("/") ? node.target : new URL(node.target, `file://${base}/`).pathname,
@@ -82,7 +82,7 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
       else map.set(path, node);
     }
   }
-  /** The kept copy first: what was acknowledged is there after a power cut. */
+  /** Writes the persistent copy first, so that an acknowledged write survives a power loss. */
   function setBoth(path: string, node: FakeNode | undefined): void {
     const kept = keptCopy(path);
     if (kept !== undefined) set(kept, node, true);
@@ -97,7 +97,7 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
   function read(path: string, maxBytes?: number): Result<Uint8Array, AppError> {
     const node = live.get(resolve(path));
     if (node === undefined || node.kind === "symlink") {
-      return hasBelow(live, normal(path)) ? err(appError("EISDIR", `${path} is a folder`)) : absent(path);
+      return hasBelow(live, normalize(path)) ? err(appError("EISDIR", `${path} is a folder`)) : absent(path);
     }
     if (node.kind === "directory") return err(appError("EISDIR", `${path} is a folder`));
     if (maxBytes !== undefined && node.content.length > maxBytes) {
@@ -117,14 +117,14 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
   const ownerOf = (how: WriteOptions): string => `${how.owner?.user ?? "root"}:${how.owner?.group ?? "root"}`;
 
   const files: Files = {
-    read: (path, more) => called(`files.read ${path}`, () => read(path, more?.maxBytes)),
+    read: (path, more) => tracked(`files.read ${path}`, () => read(path, more?.maxBytes)),
     readText: (path, more) =>
-      called(`files.readText ${path}`, () => {
+      tracked(`files.readText ${path}`, () => {
         const bytes = read(path, more?.maxBytes);
         return bytes.ok ? ok(decoder.decode(bytes.value)) : bytes;
       }),
     async *readChunks(path, range) {
-      const bytes = await called(`files.readChunks ${path}`, () => read(path));
+      const bytes = await tracked(`files.readChunks ${path}`, () => read(path));
       if (!bytes.ok) throw new StreamError(bytes.error);
       const part = bytes.value.subarray(range?.offset, range && range.offset + range.sizeBytes);
       for (let at = 0; at < part.length; at += CHUNK_BYTES) yield part.subarray(at, at + CHUNK_BYTES);
@@ -133,7 +133,7 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
       const whole = typeof content === "string" ? encoder.encode(content) : content;
       const bytes = whole instanceof Uint8Array ? ok(whole) : await collect(whole).then(ok, streamFailure);
       if (!bytes.ok) return bytes;
-      return called(`files.write ${path}`, () => {
+      return tracked(`files.write ${path}`, () => {
         if (statOf(path)?.kind === "directory") return err(appError("EISDIR", `${path} is a folder`));
         if (how.isNew === true && statOf(path) !== null) return err(appError("EEXIST", `${path} is there already`));
         setBoth(path, fileNode(bytes.value, how.mode, ownerOf(how)));
@@ -141,15 +141,15 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
       });
     },
     remove: (path, more) =>
-      called(`files.remove ${path}`, () => {
-        if (more?.recursive === true) removeTree(normal(path));
+      tracked(`files.remove ${path}`, () => {
+        if (more?.recursive === true) removeTree(normalize(path));
         else if (live.get(path)?.kind === "directory" || (!live.has(path) && hasBelow(live, path))) {
           return err(appError("EISDIR", `${path} is a folder`));
         } else setBoth(path, undefined);
         return ok(undefined);
       }),
     rename: (from, to) =>
-      called(`files.rename ${from} ${to}`, () => {
+      tracked(`files.rename ${from} ${to}`, () => {
         const moved = [...live].filter(([path]) => path === from || path.startsWith(`${from}/`));
         if (moved.length === 0) return absent(from);
         removeTree(to);
@@ -160,15 +160,15 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
         return ok(undefined);
       }),
     mkdir: (path, how) =>
-      called(`files.mkdir ${path}`, () => {
-        const node = live.get(normal(path));
+      tracked(`files.mkdir ${path}`, () => {
+        const node = live.get(normalize(path));
         if (node !== undefined && node.kind !== "directory") return err(appError("EEXIST", `${path} is there already`));
-        setBoth(normal(path), { ...fileNode(new Uint8Array(), how.mode, ownerOf(how)), kind: "directory" });
+        setBoth(normalize(path), { ...fileNode(new Uint8Array(), how.mode, ownerOf(how)), kind: "directory" });
         return ok(undefined);
       }),
     list: (path) =>
-      called(`files.list ${path}`, () => {
-        const prefix = normal(path) === "/" ? "/" : `${resolve(path)}/`;
+      tracked(`files.list ${path}`, () => {
+        const prefix = normalize(path) === "/" ? "/" : `${resolve(path)}/`;
         const names = new Set<string>();
         for (const other of live.keys()) {
           if (other.startsWith(prefix)) names.add(other.slice(prefix.length).split("/")[0] ?? "");
@@ -177,26 +177,26 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
         return ok([...names].toSorted());
       }),
     stat: (path, more) =>
-      called(`files.stat ${path}`, () => ok(statOf(more?.noFollow === true ? normal(path) : resolve(path)))),
+      tracked(`files.stat ${path}`, () => ok(statOf(more?.noFollow === true ? normalize(path) : resolve(path)))),
     realpath: (path) =>
-      called(`files.realpath ${path}`, () => {
+      tracked(`files.realpath ${path}`, () => {
         const real = resolve(path);
         return statOf(real) === null ? absent(path) : ok(real);
       }),
     readlink: (path) =>
-      called(`files.readlink ${path}`, () => {
+      tracked(`files.readlink ${path}`, () => {
         const node = live.get(path);
         if (node === undefined) return absent(path);
         return node.target === undefined ? err(appError("EINVAL", `${path} is no link`)) : ok(node.target);
       }),
     symlink: (target, path) =>
-      called(`files.symlink ${target} ${path}`, () => {
+      tracked(`files.symlink ${target} ${path}`, () => {
         setBoth(path, { ...fileNode(new Uint8Array(), 0o777), kind: "symlink", target });
         return ok(undefined);
       }),
     keep: (path) =>
-      called(`files.keep ${path}`, () => {
-        const top = normal(path);
+      tracked(`files.keep ${path}`, () => {
+        const top = normalize(path);
         const kept = keptCopy(top);
         if (kept === undefined) return ok(undefined);
         for (const other of live.keys()) {

@@ -1,4 +1,4 @@
-/** What a fake machine is made of; fake-host.ts says how it behaves. */
+/** The types of the fake host. fake-host.ts implements its behavior. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ExecRequest, ExecResult, FileStat, Host, Http } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -24,70 +24,79 @@ export interface FakeUnit {
   journal: string[];
   /** The time of its last start, on the monotonic clock. */
   startedMs?: number;
-  /** Runs at start and restart; what it returns is the unit's fate. */
+  /** Runs on start and restart. Its result decides whether the unit becomes active or fails. */
   onStart?: (fake: FakeHost) => Result<void, AppError>;
   /**
-   * When and why its process ends by itself, asked anew for each run; `restarts`: how often it was started again.
-   * Ten seconds later systemd starts it again, as a unit of `k0s install` says.
+   * Decides for each run when and why the process exits by itself. `restarts` is the number of restarts so far. systemd
+   * restarts it ten seconds later, as the units from `k0s install` specify.
    */
   ends?: (restarts: number, fake: FakeHost) => { readonly afterMs: number; readonly says: string } | undefined;
-  /** Runs at stop, also of a unit that is not active. */
+  /** Runs on stop, even if the unit is not active. */
   onStop?: (fake: FakeHost) => void;
 }
 
-/** A string is stdout with exit status 0. Absent program: `failure: "not-found"`. */
+/**
+ * A handler that simulates a program. Returning a string means that stdout with exit status 0. A program without a
+ * handler gives `failure: "not-found"`.
+ */
 export type FakeProgram = (
   request: ExecRequest & { readonly stdinText: string },
   fake: FakeHost,
 ) => string | Partial<ExecResult> | Promise<string | Partial<ExecResult>>;
 
 export interface FakeHostOptions {
-  /** The image and the hardware: there at each boot, also under /etc and /run. */
+  /** The files that the image and hardware provide. They are present on every boot, even in /etc and /run. */
   readonly files?: Readonly<Record<string, string | Uint8Array>>;
   readonly programs?: Readonly<Record<string, FakeProgram>>;
   readonly units?: Readonly<Record<string, Partial<FakeUnit>>>;
-  /** What a unit does whose file somebody wrote. */
+  /** Defines the behavior of a unit whose file is written during the test. */
   readonly newUnits?: (name: string) => Partial<FakeUnit>;
   readonly http?: Http;
   readonly nowMs?: number;
-  /** What each filesystem has free. Default: a TiB. */
+  /** The free space on each filesystem. The default is 1 TiB. */
   readonly freeBytes?: () => number;
-  /** As `realHost({keptEtc})`. Default `/var/lib/corium/etc`; `null`: nothing is kept. */
+  /** Works like `realHost({keptEtc})`. The default is `/var/lib/corium/etc`, and `null` persists nothing. */
   readonly keptEtc?: string | null;
-  /** Told before each call of a port. */
+  /** Called before each call to a host port. */
   readonly onCall?: () => void;
-  /** Told of each path that the Files port made durable, or removed. */
+  /** Called for each path that the Files port writes durably or removes. */
   readonly onWrite?: (path: string, node: FakeNode | undefined) => void;
 }
 
 export interface FakeHost extends Host {
   /** Every call of a port so far, in order: `files.write /etc/hostname`, `exec mdadm --create …`. */
   readonly calls: readonly string[];
-  /** Live content; undefined when absent. */
+  /** Returns a file's current content, or undefined if it does not exist. */
   text(path: string): string | undefined;
   node(path: string): FakeNode | undefined;
-  /** Paths of all files, sorted; below a folder when given. */
+  /** Returns the sorted paths of all files, optionally limited to one directory. */
   paths(below?: string): readonly string[];
-  /** What a program writes: gone at a power cut unless `sync` is called. Folders are made as needed. */
+  /**
+   * Writes a file as a program would, so it is lost on power loss unless `sync` is called. Parent directories are
+   * implied.
+   */
   put(path: string, content: string | Uint8Array, node?: Partial<FakeNode>): void;
-  /** What a program deletes. */
+  /** Deletes a file as a program would. */
   drop(path: string): void;
-  /** sync(2): all that is live is durable. */
+  /** Makes all current content durable, like sync(2). */
   sync(): void;
   readonly unitTable: Map<string, FakeUnit>;
   readonly programs: Map<string, FakeProgram>;
   setHttp(http: Http): void;
   setNow(nowMs: number): void;
-  /** The `count`-th call from now dies: `before` it has an effect, in the middle (`during`), or right `after`. */
+  /** Loses power at the `count`-th call from now: `before` it takes effect, `during` it, or right `after` it. */
   dieAt(count: number, when?: Exclude<Fate, "fails">): void;
-  /** The `count`-th call from now has no effect and fails, as its port says that. */
+  /** Makes the `count`-th call from now fail with its port's usual error and have no effect. */
   failAt(count: number): void;
-  /** Power is about to go in the middle of this call: a program that asks leaves its work unsynced. */
+  /** True if power will be lost during the current call. A fake program can check this to leave its work unsynced. */
   readonly isTearing: boolean;
-  /** Only the process had died: the machine ran on, and the next process finds it as it is. */
+  /** Simulates a crash of the process only. The machine keeps running, and the next process finds it unchanged. */
   respawn(): void;
-  /** Power comes back: unsynced data, /run and what of /etc is not kept are gone; enabled units are started. */
+  /**
+   * Simulates power returning. Unsynced data, /run and the non-persistent parts of /etc are lost, and enabled units
+   * start.
+   */
   boot(): void;
-  /** boot() under its other name: the moment at which power goes. */
+  /** An alias of `boot`, for tests that describe the moment when power is lost. */
   crash(): void;
 }

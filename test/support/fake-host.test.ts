@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { MachineDied, fakeHost } from "./fake-host.ts";
 
-test("what a program wrote without sync is gone after a power cut, what the port wrote is there", async () => {
+test("a power loss discards a program's unsynced writes and keeps writes through the Files port", async () => {
   const fake = fakeHost();
   fake.put("/var/lib/k0s/half", "x");
   await fake.files.write("/srv/whole", "y", { mode: 0o600 });
@@ -23,7 +23,7 @@ test("of /etc only the kept part survives a boot, and the image's own files come
   expect(fake.text("/etc/fstab")).toBe("image\n");
 });
 
-test("a machine that dies before a call has not done it, after it has, and does nothing more until it boots", async () => {
+test("a call takes effect only if power is lost after it, and no call works until the next boot", async () => {
   for (const when of ["before", "after"] as const) {
     const fake = fakeHost();
     fake.dieAt(2, when);
@@ -36,7 +36,7 @@ test("a machine that dies before a call has not done it, after it has, and does 
   }
 });
 
-test("programs are handlers, and one that is not there says so", async () => {
+test("programs are handlers, and a missing one reports not-found", async () => {
   const fake = fakeHost({
     programs: {
       mdadm: (request, machine) => {

@@ -1,11 +1,10 @@
 /**
- * A machine in memory that behaves as a real one where it matters: files are durable only once they were written
- * through the Files port (or synced), power can fail at any call, /etc and /run are made anew at each boot, programs
- * are handlers that may be as stateful as the tool they stand for.
+ * An in-memory machine that behaves like a real one where it matters. Files are durable only once they are written
+ * through the Files port or synced, power can fail at any call, and /etc and /run are recreated on every boot. Programs
+ * are handlers, which can keep as much state as the tools they simulate.
  *
- *     const fake = fakeHost({ files: { "/etc/hostname": "debian\n" }, programs: { mdadm: (request, fake) => … } });
- *     fake.dieAt(7, "before");     // the 7th call of any port throws MachineDied; so does each one after it
- *     fake.boot();                 // power comes back: what was not durable is gone
+ * `fake.dieAt(7, "before")` makes the 7th call to any port throw MachineDied, and every call after it.
+ * `fake.boot()` restores power and discards whatever was not durable.
  */
 import { collect } from "../../lib/archive/stream.ts";
 import { appError } from "../../lib/core/app-error.ts";
@@ -21,8 +20,8 @@ import { fakeSystemd } from "./fake-systemd.ts";
 export { MachineDied };
 export type { FakeHost, FakeHostOptions, FakeNode, FakeProgram, FakeUnit } from "./fake-host-model.ts";
 
-/** Each disk can be read from its first byte to its last, unless a test says otherwise. */
-const soundDisks: Readonly<Record<string, FakeProgram>> = {
+/** By default, every disk is fully readable. */
+const healthyDiskPrograms: Readonly<Record<string, FakeProgram>> = {
   blockdev: () => "1073741824\n",
   dd: () => "",
   pwrite: () => "",
@@ -38,7 +37,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   let http: Http =
     options.http ??
     (async (request) => err(appError("dns", `no address is known for ${new URL(request.url).hostname}`)));
-  const programs = new Map<string, FakeProgram>(Object.entries({ ...soundDisks, ...options.programs }));
+  const programs = new Map<string, FakeProgram>(Object.entries({ ...healthyDiskPrograms, ...options.programs }));
   const disk = fakeFiles({
     call,
     image: options.files ?? {},
@@ -53,9 +52,9 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
     ...(options.newUnits === undefined ? {} : { newUnits: options.newUnits }),
   });
 
-  async function exec(given: ExecRequest): Promise<ExecResult> {
-    const isStreamed = typeof given.stdin === "object" && Symbol.asyncIterator in given.stdin;
-    const request = isStreamed ? { ...given, stdin: await collect(given.stdin) } : given;
+  async function exec(rawRequest: ExecRequest): Promise<ExecResult> {
+    const isStreamed = typeof rawRequest.stdin === "object" && Symbol.asyncIterator in rawRequest.stdin;
+    const request = isStreamed ? { ...rawRequest, stdin: await collect(rawRequest.stdin) } : rawRequest;
     const base: ExecResult = {
       argv: request.argv,
       exitCode: 0,
@@ -68,7 +67,8 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
     };
     const run = async (): Promise<ExecResult> => {
       const name = request.argv[0] ?? "";
-      // What no rule over the sources sees: an array of arguments that was made elsewhere.
+      // Catch k0s calls without a timeout here too, because the source checks cannot see an argv that is built
+      // elsewhere.
       if (/(^|\/)k0s$/.test(name) && request.timeoutMs === undefined) {
         throw new Error(`${request.argv.join(" ")} may never return: call it through k0s/call.ts`);
       }
@@ -83,8 +83,8 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
             : typeof stdin === "string"
               ? stdin
               : "";
-      const answer = await program({ ...request, stdinText }, fake);
-      return typeof answer === "string" ? { ...base, stdout: answer } : { ...base, ...answer };
+      const output = await program({ ...request, stdinText }, fake);
+      return typeof output === "string" ? { ...base, stdout: output } : { ...base, ...output };
     };
     const failure = (): ExecResult => ({ ...base, exitCode: 1, stderr: `${request.argv[0]}: Input/output error\n` });
     return call(`exec ${request.argv.join(" ")}`, run, failure);
@@ -111,7 +111,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
     clock: {
       nowMs: () => nowMs,
       monotonicMs: () => monotonicMs,
-      // Sleeping takes no time, it only makes it later; yields, so that what was waited for can happen.
+      // Sleeping only advances the clock. It also yields, so that the awaited event can happen.
       sleep: async (ms, signal) => {
         if (calls.isDead) throw new MachineDied("clock.sleep");
         if (signal?.aborted !== true) {

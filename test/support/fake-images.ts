@@ -1,4 +1,6 @@
-/** Image bundles on a fake host: small files that begin like a tar, and the programs that copy, hash and sync them. */
+/**
+ * Image bundles for a fake host: small files that start like a tar, and fake programs that copy, hash and sync them.
+ */
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { FakeProgram } from "./fake-host.ts";
 

@@ -1,9 +1,9 @@
-/** A stand-in for journalctl of systemd 257, as far as `supervisor/logs/argv.ts` asks it. */
+/** Simulates the parts of systemd 257's journalctl that `supervisor/logs/argv.ts` uses. */
 import type { FakeProgram } from "./fake-host-model.ts";
 
 export interface Written {
   readonly message: string | readonly number[];
-  /** Default k0scontroller.service; `kernel` is the kernel. */
+  /** The default is k0scontroller.service. Use `kernel` for kernel messages. */
   readonly unit?: string;
   readonly atMs?: number;
   readonly priority?: number;

@@ -1,6 +1,6 @@
 /**
- * k0s as fakeHost knows programs: installs its unit, answers some probes after it was
- * started, and refuses or loops over a config when told to. The stand-in of the VM tests is another, larger thing.
+ * A fake k0s program for fakeHost. It installs its unit, becomes ready a few probes after starting, and can be told to
+ * reject a config or crash-loop on it. The VM tests use the much larger simulator instead.
  */
 import { parse } from "yaml";
 import type { ExecResult } from "../../lib/core/ports.ts";
@@ -10,25 +10,31 @@ import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 export interface FakeK0s {
   readonly program: FakeProgram;
-  /** Probes of `k0s status` that fail after a start before it answers. */
+  /** The number of `k0s status` probes that fail after a start before one succeeds. */
   slowness: number;
-  /** Config that contains this makes the unit loop, as a bad flag of the API server would. */
+  /** A config containing this text makes the unit crash-loop, as a bad API server flag would. */
   poison?: string;
-  /** How the first runs after a start end, one after the other; the next one stays. */
+  /** How the first runs after a start exit, in order. The run after them keeps running. */
   exits: readonly { readonly afterMs: number; readonly says: string }[];
   /** Config that contains this is refused by `k0s config validate`. */
   invalid?: string;
   /** Name of a chart whose release fails. */
   badChart?: string;
-  /** What helm is at, and has made. */
+  /** The state of the Helm charts and their releases. */
   readonly charts: FakeCharts;
-  /** The members of etcd; by default the node is alone. Nodes of one cluster may share the object. `silent` renew no lease. */
+  /**
+   * The etcd members; by default the node is the only one. Nodes of one cluster may share this object. Members in
+   * `silent` do not renew their lease.
+   */
   controlPlane: { members: readonly string[]; leader?: string; silent?: readonly string[] };
   /** Charts whose object was deleted with kubectl. */
   readonly uninstalled: Set<string>;
-  /** Objects of other kinds, by `RESOURCE NAMESPACE/NAME`; a resource that none is of is a kind the API does not know. */
+  /**
+   * Objects of other kinds, keyed by `RESOURCE NAMESPACE/NAME`. A resource without any object counts as unknown to the
+   * API.
+   */
   readonly objects: Map<string, object>;
-  /** What every question to the API comes to, when set. */
+  /** If set, kubectl requests for objects return this result. */
   kubectlFails?: Partial<ExecResult>;
 }
 
@@ -38,28 +44,28 @@ const CONFIG = "/etc/k0s/k0s.yaml";
 const POISONED = "failed to start controller node components: APIServer health-check timed out";
 const NOT_RUNNING = `status: can't get "status" via "/run/k0s/status.sock": Get "http://localhost/status": dial unix /run/k0s/status.sock: connect: no such file or directory`;
 
-export function fakeK0s(more: { slowness?: number; poison?: string; invalid?: string } = {}): FakeK0s {
+export function fakeK0s(options: { slowness?: number; poison?: string; invalid?: string } = {}): FakeK0s {
   let probes = 0;
   let renewals = 0;
   let startedPid = 0;
   const charts = fakeCharts();
   charts.fails = ({ releaseName }) => (releaseName === k0s.badChart ? "can't locate chart" : undefined);
   const k0s: FakeK0s = {
-    slowness: more.slowness ?? 1,
+    slowness: options.slowness ?? 1,
     exits: [],
     controlPlane: { members: ["n1"], leader: "n1" },
     uninstalled: new Set(),
     charts,
     objects: new Map(),
-    ...(more.poison === undefined ? {} : { poison: more.poison }),
-    ...(more.invalid === undefined ? {} : { invalid: more.invalid }),
+    ...(options.poison === undefined ? {} : { poison: options.poison }),
+    ...(options.invalid === undefined ? {} : { invalid: options.invalid }),
     program: ({ argv, stdinText }, fake) => {
       const [, command, ...args] = argv;
       if (command === "install") return install(args, fake);
       if (command === "config") return validate(args, fake);
       if (command === "version") return "v1.36.3+k0s.2\n";
       if (command === "status") return status(fake);
-      if (command === "kubectl") return args.includes("-f") ? applied(stdinText, fake) : kubectl(args, fake);
+      if (command === "kubectl") return args.includes("-f") ? getAppliedObjects(stdinText, fake) : kubectl(args, fake);
       if (command === "etcd") return memberList(fake);
       return failed(`unknown command ${command}`);
     },
@@ -75,7 +81,7 @@ export function fakeK0s(more: { slowness?: number; poison?: string; invalid?: st
     return undefined;
   }
 
-  /** A run that will end never comes to answer. */
+  /** Returns how this run exits, if it does. A run that is going to exit never becomes ready. */
   function endOf(restarts: number, fake: FakeHost): FakeK0s["exits"][number] | undefined {
     const isPoisoned = k0s.poison !== undefined && fake.text(CONFIG)?.includes(k0s.poison) === true;
     return isPoisoned ? { afterMs: 2_000, says: POISONED } : k0s.exits[restarts];
@@ -87,7 +93,10 @@ export function fakeK0s(more: { slowness?: number; poison?: string; invalid?: st
     return `${JSON.stringify({ members: Object.fromEntries(members.map((name) => [name, `https://${name}:2380`])) })}\n`;
   }
 
-  /** As k0s keeps them: the run of k0s that leads holds the second kind too. */
+  /**
+   * Lists the leases as k0s keeps them: one per controller, plus the leader lease, which the leading k0s process also
+   * holds.
+   */
   function leases(): string {
     const { members, leader, silent = [] } = k0s.controlPlane;
     renewals += 1;
@@ -124,7 +133,7 @@ export function fakeK0s(more: { slowness?: number; poison?: string; invalid?: st
 
   const nameOf = (item: object): string => (item as { metadata: { name: string } }).metadata.name;
 
-  /** `get secrets -A -l … -o jsonpath=…`, `delete secret -n NAMESPACE -l …,name=RELEASE,version=VERSION`. */
+  /** Handles `get secrets -A -l … -o jsonpath=…` and `delete secret -n NAMESPACE -l …,name=RELEASE,version=VERSION`. */
   function pendingReleases(verb: string | undefined, args: readonly string[]): string {
     if (verb === "get") {
       return [...charts.pending].map(([key, sinceMs]) => `${key} ${new Date(sinceMs).toISOString()}\n`).join("");
@@ -139,14 +148,14 @@ export function fakeK0s(more: { slowness?: number; poison?: string; invalid?: st
     stderr: `Error from server (NotFound): ${resource} "${name}" not found\n`,
   });
 
-  /** What stands in the manifests is in the cluster, with k0s's note of it. */
-  function applied(question: string, fake: FakeHost): string | Partial<ExecResult> {
+  /** Reports every object in the manifests as present in the cluster, with k0s's last-applied annotation. */
+  function getAppliedObjects(query: string, fake: FakeHost): string | Partial<ExecResult> {
     if (running(fake) === undefined) return failed("connection refused");
-    const asked = new Set(objectsIn(question).map(shownName));
+    const requested = new Set(objectsIn(query).map(shownName));
     const files = fake.paths().filter((path) => path.startsWith("/var/lib/k0s/manifests/") && path.endsWith(".yaml"));
     const items = files
       .flatMap((path) => objectsIn(fake.text(path) ?? ""))
-      .filter((each) => asked.has(shownName(each)))
+      .filter((each) => requested.has(shownName(each)))
       .map(({ apiVersion, kind, namespace, name, whole }) => {
         const annotations = { "k0s.k0sproject.io/last-applied-configuration": JSON.stringify(whole) };
         return { apiVersion, kind, metadata: { name, ...(namespace === "" ? {} : { namespace }), annotations } };

@@ -1,4 +1,7 @@
-/** `k0s kubectl` on a controller with a few nodes, pods and budgets: what cordon and drain need, in kubectl's words. */
+/**
+ * Simulates `k0s kubectl` on a controller with a few nodes, pods and disruption budgets. It covers what cordon and
+ * drain need, with kubectl's real messages.
+ */
 import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeProgram } from "./fake-host.ts";
 
@@ -7,7 +10,7 @@ export interface FakePod {
   readonly name: string;
   node: string;
   readonly labels?: Readonly<Record<string, string>>;
-  /** Nothing would start it again. */
+  /** True if no controller owns the pod, so nothing would recreate it. */
   readonly isBare?: true;
 }
 
@@ -29,9 +32,9 @@ export interface FakeKube {
   readonly nodes: Map<string, FakeNode>;
   pods: FakePod[];
   budgets: FakeBudget[];
-  /** Every answer is this, when set. */
+  /** If set, every command returns this result. */
   failure?: Partial<ExecResult>;
-  /** Runs of drain until now. */
+  /** The number of times that drain has run. */
   drains: number;
   onDrain?: () => void;
   readonly program: FakeProgram;
@@ -83,7 +86,7 @@ function get(kube: FakeKube, words: readonly string[]): string | Partial<ExecRes
   const items = kube.pods
     .filter((pod) => pod.namespace === namespace && words.includes(pod.name))
     .map(({ name, labels }) => ({ kind: "Pod", metadata: { namespace, name, labels } }));
-  // One name, one object.
+  // For a single name, kubectl prints the object itself instead of a list.
   return items.length === 1 ? JSON.stringify(items[0]) : list(items);
 }
 
@@ -107,25 +110,25 @@ function drain(kube: FakeKube, name: string): string | Partial<ExecResult> {
   kube.onDrain?.();
   if (!kube.nodes.has(name))
     return { exitCode: 1, stderr: `Error from server (NotFound): nodes "${name}" not found\n` };
-  const here = kube.pods.filter((pod) => pod.node === name);
-  const bare = here.filter(({ isBare }) => isBare).map((pod) => `${pod.namespace}/${pod.name}`);
+  const podsOnNode = kube.pods.filter((pod) => pod.node === name);
+  const bare = podsOnNode.filter(({ isBare }) => isBare).map((pod) => `${pod.namespace}/${pod.name}`);
   if (bare.length > 0) {
-    const said = `cannot delete cannot delete Pods that declare no controller (use --force to override): ${bare.join(", ")}`;
+    const message = `cannot delete cannot delete Pods that declare no controller (use --force to override): ${bare.join(", ")}`;
     return {
       exitCode: 1,
-      stderr: `error: unable to drain node "${name}" due to error: ${said}, continuing command...\nThere are pending nodes to be drained:\n ${name}\n${said}\n`,
+      stderr: `error: unable to drain node "${name}" due to error: ${message}, continuing command...\nThere are pending nodes to be drained:\n ${name}\n${message}\n`,
     };
   }
-  const kept = here.filter((pod) =>
+  const blocked = podsOnNode.filter((pod) =>
     kube.budgets.some((budget) => {
       const { matchLabels = {} } = budget.selector as { readonly matchLabels?: Readonly<Record<string, string>> };
-      const fits = Object.entries(matchLabels).every(([key, value]) => pod.labels?.[key] === value);
-      return budget.namespace === pod.namespace && budget.allowed === 0 && fits;
+      const matches = Object.entries(matchLabels).every(([key, value]) => pod.labels?.[key] === value);
+      return budget.namespace === pod.namespace && budget.allowed === 0 && matches;
     }),
   );
-  for (const pod of here) if (!kept.includes(pod)) pod.node = "elsewhere";
-  if (kept.length === 0) return `node/${name} already cordoned\nnode/${name} drained\n`;
-  const lines = kept.flatMap((pod) => [
+  for (const pod of podsOnNode) if (!blocked.includes(pod)) pod.node = "elsewhere";
+  if (blocked.length === 0) return `node/${name} already cordoned\nnode/${name} drained\n`;
+  const lines = blocked.flatMap((pod) => [
     `error when evicting pods/"${pod.name}" -n "${pod.namespace}" (will retry after 5s): Cannot evict pod as it would violate the pod's disruption budget.`,
     `error when evicting pods/"${pod.name}" -n "${pod.namespace}": global timeout reached: 20s`,
   ]);

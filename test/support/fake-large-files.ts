@@ -1,10 +1,10 @@
-/** The large files of a fake host, which are small. */
+/** Implements the LargeFiles port on a fake host's in-memory files. */
 import { fail } from "../../lib/core/app-error.ts";
 import type { LargeFiles } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "./fake-host-model.ts";
 
-/** What is written is not durable. Each write is a call of the machine, and so a place to die at. */
+/** Writes are not durable. Each one counts as a host call, so a power loss can be injected there. */
 export function largeFilesOn(
   fake: Pick<FakeHost, "node" | "exec" | "put" | "files">,
   freeBytes: () => number,

@@ -1,7 +1,7 @@
 /**
- * cryptsetup, systemd-cryptenroll and what they work on, in memory; they fail as the tools do. The trap is in it too: as
- * long as the TPM opens a volume, every key passes unless `--disable-external-tokens` is given. And so is another: a slot
- * bound to the same measurement, even if by another TPM, makes enrolling do nothing and succeed.
+ * Simulates cryptsetup, systemd-cryptenroll and their disks in memory, with the real tools' failures. It includes two
+ * pitfalls. While the TPM can open a volume, any key is accepted unless `--disable-external-tokens` is given. And if a
+ * slot is bound to the same measurement, even by another TPM, enrolling succeeds without doing anything.
  */
 import type { Disk, Inventory, Signature } from "../../lib/core/disk.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
@@ -11,7 +11,7 @@ import type { FakeHost, FakeProgram } from "./fake-host-model.ts";
 
 export interface FakeSlot {
   readonly kind: "password" | "tpm2" | "recovery";
-  /** A key, or for the TPM `BOARD:MEASURED`. */
+  /** The key that opens the slot, or `BOARD:MEASURED` for a TPM slot. */
   readonly opens: string;
 }
 
@@ -25,36 +25,36 @@ export interface FakeHeader {
 export interface FakeDisk {
   readonly serial: string;
   header?: FakeHeader;
-  /** Anything else on it. */
+  /** A non-LUKS signature on the disk. */
   foreign?: { readonly type: string; readonly uuid: string };
 }
 
 export interface FakeLuks {
-  /** By path. */
+  /** The disks, by device path. */
   readonly disks: Map<string, FakeDisk>;
-  /** `BOARD:MEASURED`, which TPM it is and what its PCR 7 is; absent: no TPM. */
+  /** The TPM as `BOARD:MEASURED`: its identity and its PCR 7 value. It is undefined if there is no TPM. */
   tpm: string | undefined;
-  /** Mapping → path of the disk. */
+  /** Maps each open mapping's name to its disk's path. */
   readonly open: Map<string, string>;
   mounted: { readonly point: string; readonly uuid: string } | undefined;
   recoveryCount: number;
-  /** The next enrolment ends before it has done anything. */
+  /** If true, enrollment fails before changing anything. */
   isEnrolmentBroken: boolean;
   readonly programs: Readonly<Record<string, FakeProgram>>;
   inventory(): Inventory;
-  /** The unit that the generator makes of the line in crypttab. */
+  /** Simulates the unit that systemd generates from the mapping's line in crypttab. */
   openByCrypttab(mapping: string, fake: FakeHost): ReturnType<typeof ok<void>> | ReturnType<typeof fail>;
-  /** Mappings and mounts are gone; the TPM is what it was. */
+  /** Closes all mappings and mounts. The TPM is unchanged. */
   powerOff(): void;
 }
 
-const bad = (exitCode: number, stderr: string): Partial<ExecResult> => ({ exitCode, stderr });
+const failure = (exitCode: number, stderr: string): Partial<ExecResult> => ({ exitCode, stderr });
 const SIZE = 512 * 1024 * 1024;
 
 export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string | undefined = "a:7"): FakeLuks {
   const byUuid = (uuid: string): string | undefined =>
     [...luks.disks].find(([, disk]) => disk.header?.uuid === uuid)?.[0];
-  /** `/dev/vdb`, `/dev/disk/by-uuid/…`. */
+  /** Finds a disk by a path such as `/dev/vdb` or `/dev/disk/by-uuid/…`. */
   const find = (path: string): readonly [string, FakeDisk] | undefined => {
     const real = path.startsWith("/dev/disk/by-uuid/") ? byUuid(path.slice("/dev/disk/by-uuid/".length)) : path;
     const disk = real === undefined ? undefined : luks.disks.get(real);
@@ -77,23 +77,23 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
       const [path = "", keyFile = ""] = words.slice(-2);
       const disk = luks.disks.get(path);
       const key = fake.text(keyFile);
-      if (disk === undefined || key === undefined) return bad(4, "Device or key file does not exist.");
+      if (disk === undefined || key === undefined) return failure(4, "Device or key file does not exist.");
       delete disk.foreign;
       disk.header = { uuid: flag(words, "--uuid") ?? "", slots: [] };
-      // The header is there before its first key is.
+      // The header is written before its first key slot, so a power loss can leave it without one.
       if (!fake.isTearing) disk.header.slots.push({ kind: "password", opens: key });
       fake.put(`/dev/disk/by-uuid/${disk.header.uuid}`, "", { kind: "block" });
       return "";
     }
     if (verb === "config") {
       const header = find(words.at(-1) ?? "")?.[1].header;
-      if (header === undefined) return bad(4, "not a LUKS device");
+      if (header === undefined) return failure(4, "not a LUKS device");
       header.label = flag(words, "--label") ?? "";
       return "";
     }
     if (verb === "luksDump") {
       const header = find(words.at(-1) ?? "")?.[1].header;
-      return header === undefined ? bad(1, "not a valid LUKS device") : dumpOf(header);
+      return header === undefined ? failure(1, "not a valid LUKS device") : dumpOf(header);
     }
     if (verb === "close") {
       luks.open.delete(words[2] ?? "");
@@ -102,14 +102,14 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
     const isTest = words.includes("--test-passphrase");
     const found = find(words.at(isTest ? -1 : -2) ?? "");
     const header = found?.[1].header;
-    if (found === undefined || header === undefined) return bad(4, "Device is not a valid LUKS device.");
+    if (found === undefined || header === undefined) return failure(4, "Device is not a valid LUKS device.");
     const keyFile = flag(words, "--key-file");
     const key = keyFile === undefined || keyFile === "-" ? stdinText : (fake.text(keyFile) ?? "");
     const byToken = !words.includes("--disable-external-tokens") && isOpenedByTpm(header);
     if (words.includes("--token-only") ? !byToken : !byToken && !isOpenedBy(header, key))
       return words.includes("--token-only")
-        ? bad(1, "No usable token is available.")
-        : bad(2, "No key available with this passphrase.");
+        ? failure(1, "No usable token is available.")
+        : failure(2, "No key available with this passphrase.");
     if (!isTest) makeMapping(words.at(-1) ?? "", found[0], fake);
     return "";
   };
@@ -121,18 +121,18 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
 
   const cryptenroll: FakeProgram = ({ argv }, fake) => {
     const header = find(argv.at(-1) ?? "")?.[1].header;
-    if (header === undefined) return bad(1, "Failed to load LUKS2 superblock");
-    if (luks.isEnrolmentBroken) return bad(1, "Failed to open TPM2 token: No such file or directory");
+    if (header === undefined) return failure(1, "Failed to load LUKS2 superblock");
+    if (luks.isEnrolmentBroken) return failure(1, "Failed to open TPM2 token: No such file or directory");
     const keyFile = flag(argv, "--unlock-key-file");
     const isUnlocked = keyFile === undefined ? isOpenedByTpm(header) : isOpenedBy(header, fake.text(keyFile) ?? "");
-    if (!isUnlocked) return bad(1, "Failed to unlock: Operation not permitted");
+    if (!isUnlocked) return failure(1, "Failed to unlock: Operation not permitted");
     const wiped = flag(argv, "--wipe-slot");
     const before = header.slots;
     let printed = "";
     let added: FakeSlot | undefined;
     if (argv.includes("--tpm2-pcrs=7")) {
       const { tpm: now } = luks;
-      if (now === undefined) return bad(1, "No TPM2 device found.");
+      if (now === undefined) return failure(1, "No TPM2 device found.");
       const measured = (tpm: string): string => tpm.split(":")[1] ?? "";
       if (before.some((slot) => slot.kind === "tpm2" && measured(slot.opens) === measured(now)))
         return { exitCode: 0, stderr: "This PCR set is already enrolled, executing no operation." };
@@ -151,8 +151,8 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
 
   const blkid: FakeProgram = ({ argv }) => {
     const path = argv.at(-1) ?? "";
-    const marks = path.startsWith("/dev/mapper/") ? insideOf(path)?.inside : marksOf(find(path)?.[1]);
-    if (marks === undefined) return bad(2, "");
+    const marks = path.startsWith("/dev/mapper/") ? insideOf(path)?.inside : signatureOf(find(path)?.[1]);
+    if (marks === undefined) return failure(2, "");
     const label = marks.label === undefined ? "" : `LABEL=${marks.label}\n`;
     return `TYPE=${marks.type}\nUUID=${marks.uuid}\n${label}`;
   };
@@ -166,7 +166,7 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
       delete disk?.foreign;
       return "";
     }
-    const marks = isMapping ? insideOf(path)?.inside : marksOf(disk);
+    const marks = isMapping ? insideOf(path)?.inside : signatureOf(disk);
     if (marks === undefined) return "";
     const one = { ...marks, label: marks.label ?? null };
     const signatures =
@@ -216,13 +216,13 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
           .join(""),
       "mkfs.ext4": ({ argv }) => {
         const header = insideOf(argv.at(-1) ?? "");
-        if (header === undefined) return bad(1, "no such device");
+        if (header === undefined) return failure(1, "no such device");
         header.inside = { type: "ext4", uuid: flag(argv, "-U") ?? "" };
         return "";
       },
       tune2fs: ({ argv }) => {
         const inside = insideOf(argv.at(-1) ?? "")?.inside;
-        if (inside === undefined) return bad(1, "no filesystem");
+        if (inside === undefined) return failure(1, "no filesystem");
         inside.label = flag(argv, "-L") ?? "";
         return "";
       },
@@ -255,7 +255,7 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
   };
 
   const toDisk = (path: string, disk: FakeDisk): Disk => {
-    const marks = marksOf(disk);
+    const marks = signatureOf(disk);
     const signature = (where: string): Signature => ({ device: path, where, type: "", ...marks });
     const isHeader = marks?.type === "crypto_LUKS";
     const signatures = marks === undefined ? [] : [signature("the whole disk at 0x0")];
@@ -281,7 +281,7 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
   return luks;
 }
 
-function marksOf(disk: FakeDisk | undefined): { type: string; uuid: string; label?: string } | undefined {
+function signatureOf(disk: FakeDisk | undefined): { type: string; uuid: string; label?: string } | undefined {
   if (disk?.foreign !== undefined) return disk.foreign;
   if (disk?.header === undefined) return undefined;
   const { uuid, label } = disk.header;

@@ -1,31 +1,41 @@
-/** Programs of a fake host that has media: what lsblk says is captured, mounting and reading are as the tools do it. */
+/**
+ * Fake programs for a host with removable media. The lsblk output is captured, and mounting and reading behave like the
+ * real tools.
+ */
 import type { ExecRequest } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 export interface FakeMedium {
   readonly filesystem: string;
   readonly label: string;
-  /** Where nobody but blkid looks; without it and with an empty label it has none. */
+  /**
+   * The FAT boot sector label, which only blkid reads. If it is absent and `label` is empty, the filesystem has no
+   * label.
+   */
   readonly bootSectorLabel?: string;
   readonly files: Readonly<Record<string, string>>;
-  /** The program that does this with it does not come back in time, or finds the medium damaged. */
+  /** `hangs` names a program that times out on this device, and `damagedFor` one that gets an I/O error. */
   readonly hangs?: "blkid" | "mount" | "find" | "base64" | "umount";
   readonly damagedFor?: "blkid" | "mount" | "find" | "base64";
 }
 
 const MOUNTS = "/proc/self/mounts";
 
-/** What must be there before the first mount. */
+/** The files that the fake host needs before the first mount. */
 export const mediaFiles: Readonly<Record<string, string>> = { [MOUNTS]: "proc /proc proc rw 0 0\n" };
 
-/** `media`: by device; the map may be changed between two looks, as people do. */
+/**
+ * Creates the fake programs. `media` is keyed by device path, and a test may change it between polls to insert or
+ * remove media.
+ */
 export function mediaPrograms(
   lsblk: () => string,
   media: Map<string, FakeMedium>,
 ): Readonly<Record<string, FakeProgram>> {
   const mountedAt = new Map<string, FakeMedium>();
   const mediumOf = (path: string): FakeMedium | undefined =>
-    media.get(path) ?? [...mountedAt].find(([folder]) => path === folder || path.startsWith(`${folder}/`))?.[1];
+    media.get(path) ??
+    [...mountedAt].find(([directory]) => path === directory || path.startsWith(`${directory}/`))?.[1];
   const faulty =
     (name: NonNullable<FakeMedium["hangs"]>, path: (request: ExecRequest) => string, run: FakeProgram): FakeProgram =>
     (request, fake) => {
@@ -35,7 +45,7 @@ export function mediaPrograms(
       return run(request, fake);
     };
   const last = ({ argv }: ExecRequest): string => argv.at(-1) ?? "";
-  const lineOf = (device: string, folder: string): string => `${device} ${folder} x ro 0 0\n`;
+  const lineOf = (device: string, directory: string): string => `${device} ${directory} x ro 0 0\n`;
   const readMounts = (fake: FakeHost): string => fake.text(MOUNTS) ?? "";
   return {
     udevadm: () => "",
@@ -51,22 +61,22 @@ export function mediaPrograms(
       "mount",
       ({ argv }) => argv.at(-2) ?? "",
       ({ argv }, fake) => {
-        const [device = "", folder = ""] = argv.slice(-2);
+        const [device = "", directory = ""] = argv.slice(-2);
         const medium = media.get(device);
-        if (medium === undefined) return { exitCode: 32, stderr: `mount: ${folder}: no medium found on ${device}.` };
-        mountedAt.set(folder, medium);
-        fake.put(MOUNTS, readMounts(fake) + lineOf(device, folder));
-        for (const [name, content] of Object.entries(medium.files)) fake.put(`${folder}/${name}`, content);
+        if (medium === undefined) return { exitCode: 32, stderr: `mount: ${directory}: no medium found on ${device}.` };
+        mountedAt.set(directory, medium);
+        fake.put(MOUNTS, readMounts(fake) + lineOf(device, directory));
+        for (const [name, content] of Object.entries(medium.files)) fake.put(`${directory}/${name}`, content);
         return "";
       },
     ),
     umount: faulty("umount", last, (request, fake) => {
-      const folder = last(request);
-      for (const path of fake.paths(`${folder}/`)) fake.drop(path);
-      mountedAt.delete(folder);
+      const directory = last(request);
+      for (const path of fake.paths(`${directory}/`)) fake.drop(path);
+      mountedAt.delete(directory);
       const left = readMounts(fake)
         .split("\n")
-        .filter((line) => line.split(" ")[1] !== folder);
+        .filter((line) => line.split(" ")[1] !== directory);
       fake.put(MOUNTS, left.join("\n"));
       return "";
     }),
@@ -74,9 +84,9 @@ export function mediaPrograms(
       "find",
       ({ argv }) => argv[1] ?? "",
       ({ argv }, fake) => {
-        const folder = `${argv[1] ?? ""}/`;
-        const entries = fake.paths(folder).map((path) => {
-          const [name = "", ...below] = path.slice(folder.length).split("/");
+        const directory = `${argv[1] ?? ""}/`;
+        const entries = fake.paths(directory).map((path) => {
+          const [name = "", ...below] = path.slice(directory.length).split("/");
           return below.length > 0 ? `d 4096 ${name}\0` : `f ${fake.node(path)?.content.length ?? 0} ${name}\0`;
         });
         return [...new Set(entries)].join("");

@@ -1,4 +1,7 @@
-/** A machine with the two disks of a mirrored system: md, lsblk and the tools that write ESPs, as far as they matter. */
+/**
+ * A fake machine with the two disks of a mirrored system. It simulates the relevant parts of md, lsblk and the tools
+ * that write ESPs.
+ */
 import { PARTITIONS } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import { arrayUuidOf, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
@@ -8,14 +11,14 @@ import { fakeHost } from "./fake-host.ts";
 export const INSTALLATION = "0123456789abcdef0123456789abcdef";
 
 export interface FakeDisk {
-  /** The kernel's name in this boot: `vda`. */
+  /** The disk's kernel name in this boot, for example `vda`. */
   name: string;
-  /** The installation whose UUIDs its table has. */
+  /** The installation ID from which its partition UUIDs are derived. */
   installation: string;
   isThere: boolean;
-  /** Its partitions were never members. */
+  /** True if its partitions have never been array members. */
   isBlank: boolean;
-  /** The state of all its members alike. */
+  /** The md state shared by all of the disk's member partitions. */
   state: "in_sync" | "spare" | "faulty" | "out";
   /** The disk was started without the other one at some time. */
   hasRunAlone: boolean;
@@ -29,11 +32,11 @@ export interface FakeDisk {
 export interface FakeMirror {
   readonly host: FakeHost;
   readonly disks: readonly [FakeDisk, FakeDisk];
-  /** Whether each array was made writable, so that a copy goes on. */
+  /** Returns true once every array is writable, which lets a resync proceed. */
   readonly isCopying: () => boolean;
-  /** What the kernel shows after a change of the disks. */
+  /** Updates the fake sysfs and /dev after a test has changed the disks. */
   readonly show: () => void;
-  /** Power comes back: nothing is mounted, and what was not unmounted yet is not on the ESP. */
+  /** Simulates power returning. Nothing is mounted, and writes to an ESP that was still mounted are lost. */
   readonly reboot: () => void;
 }
 
@@ -57,12 +60,12 @@ export function fakeMirror(env: string): FakeMirror {
     ]),
   });
   const disks = [disk("vda", INSTALLATION), disk("vdb", twinOf(INSTALLATION))] as const;
-  const there = (): readonly FakeDisk[] => disks.filter(({ isThere }) => isThere);
+  const presentDisks = (): readonly FakeDisk[] => disks.filter(({ isThere }) => isThere);
   const mounts = new Map<string, FakeDisk>();
-  /** Arrays that something wrote to: state and data from the first mount on. */
+  /** The arrays that have been written to. State and data are written from their first mount. */
   const written = new Set(["/dev/md124", "/dev/md125"]);
   const diskOf = (path: string): FakeDisk | undefined =>
-    there().find(
+    presentDisks().find(
       ({ name, installation }) =>
         path.startsWith(`/dev/${name}`) ||
         Object.values(partUuidsOf(installation)).some((partUuid) => path.endsWith(partUuid)),
@@ -71,12 +74,12 @@ export function fakeMirror(env: string): FakeMirror {
     MIRRORED_ROLES.find(
       (role) => path.endsWith(String(numberOf(role))) || path.endsWith(partUuidsOf(installation)[role]),
     );
-  /** `/dev/vda`: its boot code; `/dev/vda1`: the core image. */
+  /** `/dev/vda` holds the boot code, and `/dev/vda1` the core image. */
   const part = (path: string): "code" | "core" => (path.endsWith("1") ? "core" : "code");
 
   const lsblk = (): string =>
     JSON.stringify({
-      blockdevices: there().map(({ name, installation }) => ({
+      blockdevices: presentDisks().map(({ name, installation }) => ({
         name,
         kname: name,
         path: `/dev/${name}`,
@@ -110,9 +113,11 @@ export function fakeMirror(env: string): FakeMirror {
     if (argv.includes("--detail")) {
       const role = MIRRORED_ROLES.find((each) => path.endsWith(arrayUuidOf(INSTALLATION, each))) ?? "data";
       const members = disks.filter(({ state }) => state !== "out").map(({ name }) => `${name}${numberOf(role)}`);
-      return members.map((each, at) => `MD_DEVICE_${each}_ROLE=${at}\nMD_DEVICE_${each}_DEV=/dev/${each}\n`).join("");
+      return members
+        .map((each, index) => `MD_DEVICE_${each}_ROLE=${index}\nMD_DEVICE_${each}_DEV=/dev/${each}\n`)
+        .join("");
     }
-    // As mdadm 4.4 does: what it shall change goes by a short name.
+    // Like mdadm 4.4, refuse a long device name for an array that is being modified.
     const long = argv.find((word) => word.startsWith("/dev/disk/by-id/md-uuid-"));
     if (long !== undefined) {
       const stderr = `mdadm: Value "${long}" cannot be set as devname. Reason: Too long or empty.`;
@@ -133,20 +138,20 @@ export function fakeMirror(env: string): FakeMirror {
   };
 
   const mount = (argv: readonly string[], fake: FakeHost): string | { exitCode: number; stderr: string } => {
-    const [device = "", folder = ""] = argv.slice(-2);
+    const [device = "", directory = ""] = argv.slice(-2);
     const found = diskOf(device);
-    if (found?.isFat !== true) return { exitCode: 32, stderr: `mount: ${folder}: no FAT` };
-    mounts.set(folder, found);
-    for (const [name, content] of found.esp) fake.put(`${folder}/${name}`, content);
+    if (found?.isFat !== true) return { exitCode: 32, stderr: `mount: ${directory}: no FAT` };
+    mounts.set(directory, found);
+    for (const [name, content] of found.esp) fake.put(`${directory}/${name}`, content);
     return "";
   };
-  const umount = (folder: string, fake: FakeHost): string => {
-    const found = mounts.get(folder);
-    for (const path of fake.paths(`${folder}/`)) {
-      found?.esp.set(path.slice(folder.length + 1), fake.text(path) ?? "");
+  const umount = (directory: string, fake: FakeHost): string => {
+    const found = mounts.get(directory);
+    for (const path of fake.paths(`${directory}/`)) {
+      found?.esp.set(path.slice(directory.length + 1), fake.text(path) ?? "");
       fake.drop(path);
     }
-    mounts.delete(folder);
+    mounts.delete(directory);
     return "";
   };
   const dd = (argv: readonly string[], stdin: string, fake: FakeHost): string => {
@@ -156,12 +161,12 @@ export function fakeMirror(env: string): FakeMirror {
     else if (from !== undefined && to !== undefined) to[part(value("of"))] = from[part(value("if"))];
     return "";
   };
-  const contentOf = (fake: FakeHost, folder: string): string =>
+  const contentOf = (fake: FakeHost, directory: string): string =>
     JSON.stringify(
       fake
-        .paths(`${folder}/`)
+        .paths(`${directory}/`)
         .filter((path) => !path.endsWith("/env"))
-        .map((path) => [path.slice(folder.length), fake.text(path)]),
+        .map((path) => [path.slice(directory.length), fake.text(path)]),
     );
 
   const host = fakeHost({
@@ -197,7 +202,7 @@ export function fakeMirror(env: string): FakeMirror {
   });
   const show = (): void => {
     for (const path of [...host.paths("/sys/block/"), ...host.paths("/sys/class/block/")]) host.drop(path);
-    for (const { name, installation } of there()) {
+    for (const { name, installation } of presentDisks()) {
       for (const { role, number } of PARTITIONS) {
         const link = `/dev/disk/by-partuuid/${partUuidsOf(installation)[role]}`;
         host.put(link, "", { kind: "symlink", target: `/dev/${name}${number}` });
@@ -206,12 +211,12 @@ export function fakeMirror(env: string): FakeMirror {
       host.put(`/sys/block/${name}/size`, "1");
       for (const { number } of PARTITIONS) host.put(`/sys/class/block/${name}${number}/partition`, String(number));
     }
-    MIRRORED_ROLES.forEach((role, at) => {
-      const array = `/sys/block/md${120 + at}/md`;
+    MIRRORED_ROLES.forEach((role, index) => {
+      const array = `/sys/block/md${120 + index}/md`;
       const link = `/dev/disk/by-id/md-uuid-${arrayUuidOf(INSTALLATION, role)}`;
-      host.put(link, "", { kind: "symlink", target: `/dev/md${120 + at}` });
-      host.put(`/dev/md${120 + at}`, "");
-      host.put(`${array}/array_state`, written.has(`/dev/md${120 + at}`) ? "clean\n" : "read-auto\n");
+      host.put(link, "", { kind: "symlink", target: `/dev/md${120 + index}` });
+      host.put(`/dev/md${120 + index}`, "");
+      host.put(`${array}/array_state`, written.has(`/dev/md${120 + index}`) ? "clean\n" : "read-auto\n");
       host.put(`${array}/uuid`, `${guidOf(arrayUuidOf(INSTALLATION, role).replaceAll(":", ""))}\n`);
       for (const { name, state } of disks.filter((each) => each.state !== "out"))
         host.put(`${array}/dev-${name}${numberOf(role)}/state`, `${state}\n`);

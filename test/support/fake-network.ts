@@ -1,22 +1,22 @@
 /**
- * Two cards and a stand-in for networkd, which reads its files at a reload. As the real one, it leaves a bond or a VLAN as it
- * is once that has been made, and an MTU that no file names.
+ * Simulates two network interfaces and networkd, which reads its files on reload. Like the real one, it never changes
+ * an existing bond or VLAN, or resets an MTU that no file sets.
  */
 import type { FakeHost } from "./fake-host.ts";
 
 export const CARDS = { eno1: "52:54:00:00:00:01", eno2: "52:54:00:00:00:02" } as const;
 
 export interface FakeNetwork {
-  /** What eno1 is leased while no file names it, with 192.0.2.1 as its gateway. */
+  /** The DHCP lease of eno1 unless a file turns DHCP off for it. The gateway is 192.0.2.1. */
   lease: string | undefined;
   /** Addresses that answer ARP. */
   routers: readonly string[];
   unplugged: readonly string[];
-  /** Bonds and VLANs, with the netdev that each was made from. */
+  /** The bonds and VLANs, each with the netdev file it was created from. */
   readonly devices: Map<string, string>;
   readonly mtus: Map<string, number>;
   addressesOf(name: string): readonly string[];
-  /** After `host.boot()`: networkd starts with the files that were kept. */
+  /** Call this after `host.boot()` to start networkd with the persisted files. */
   boot(): void;
 }
 
@@ -26,7 +26,7 @@ const valuesOf = (text: string, key: string): string[] =>
 export function fakeNetwork(host: FakeHost): FakeNetwork {
   const loaded = new Map<string, string>();
   const isLeased = (name: string): boolean =>
-    name === "eno1" && made.lease !== undefined && /^DHCP=(?:yes|ipv4)/m.test(loaded.get(name) ?? "DHCP=yes");
+    name === "eno1" && network.lease !== undefined && /^DHCP=(?:yes|ipv4)/m.test(loaded.get(name) ?? "DHCP=yes");
   const reload = (): void => {
     loaded.clear();
     for (const path of host.paths("/etc/systemd/network")) {
@@ -34,40 +34,40 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
       const [id = ""] = valuesOf(text, "(?:Name|PermanentMACAddress)");
       const name = Object.entries(CARDS).find(([, mac]) => mac === id)?.[0] ?? id;
       if (path.endsWith(".network")) loaded.set(name, text);
-      else if (!made.devices.has(name)) made.devices.set(name, text);
-      for (const mtu of valuesOf(text, "MTUBytes")) made.mtus.set(name, Number(mtu));
+      else if (!network.devices.has(name)) network.devices.set(name, text);
+      for (const mtu of valuesOf(text, "MTUBytes")) network.mtus.set(name, Number(mtu));
     }
   };
-  const made: FakeNetwork = {
+  const network: FakeNetwork = {
     lease: "192.0.2.50/24",
     routers: ["192.0.2.1"],
     unplugged: [],
     devices: new Map(),
     mtus: new Map(),
     addressesOf: (name) =>
-      made.unplugged.includes(name)
+      network.unplugged.includes(name)
         ? []
-        : [...valuesOf(loaded.get(name) ?? "", "Address"), ...(isLeased(name) ? [made.lease ?? ""] : [])],
+        : [...valuesOf(loaded.get(name) ?? "", "Address"), ...(isLeased(name) ? [network.lease ?? ""] : [])],
     boot() {
-      made.devices.clear();
-      made.mtus.clear();
+      network.devices.clear();
+      network.mtus.clear();
       reload();
     },
   };
   const linkOf = (ifname: string, more: object): object => ({
     ifname,
-    flags: made.unplugged.includes(ifname) ? ["UP"] : ["UP", "LOWER_UP"],
-    addr_info: made.addressesOf(ifname).map((cidr) => ({
+    flags: network.unplugged.includes(ifname) ? ["UP"] : ["UP", "LOWER_UP"],
+    addr_info: network.addressesOf(ifname).map((cidr) => ({
       family: cidr.includes(":") ? "inet6" : "inet",
       local: cidr.split("/")[0],
       prefixlen: Number(cidr.split("/")[1]),
-      dynamic: cidr === made.lease && isLeased(ifname),
+      dynamic: cidr === network.lease && isLeased(ifname),
     })),
     ...more,
   });
   const links = (): readonly object[] => [
     ...Object.entries(CARDS).map(([name, address]) => linkOf(name, { address })),
-    ...[...made.devices].map(([name, text]) => linkOf(name, { linkinfo: { info_kind: valuesOf(text, "Kind")[0] } })),
+    ...[...network.devices].map(([name, text]) => linkOf(name, { linkinfo: { info_kind: valuesOf(text, "Kind")[0] } })),
     linkOf("kube-bridge", { linkinfo: { info_kind: "bridge" } }),
   ];
   const routes = (): readonly object[] => [
@@ -83,8 +83,8 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
   ];
   host.programs.set("ip", ({ argv }) => {
     const [, , verb, , name = "", , mtu] = argv;
-    if (verb === "delete") return { exitCode: made.devices.delete(name) ? 0 : 1 };
-    if (verb === "set") made.mtus.set(name, Number(mtu));
+    if (verb === "delete") return { exitCode: network.devices.delete(name) ? 0 : 1 };
+    if (verb === "set") network.mtus.set(name, Number(mtu));
     return JSON.stringify(argv.includes("addr") ? links() : argv.includes("-4") ? routes() : []);
   });
   host.programs.set("systemctl", ({ argv }) => {
@@ -93,10 +93,10 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
   });
   host.programs.set("arping", ({ argv }) => {
     const address = argv.at(-1) ?? "";
-    return made.routers.includes(address)
+    return network.routers.includes(address)
       ? `Unicast reply from ${address} [52:54:00:00:00:FE]  1ms\n`
       : { exitCode: 1 };
   });
   reload();
-  return made;
+  return network;
 }

@@ -1,4 +1,6 @@
-/** The Nodes of a fake cluster over HTTP: read, listed by a label, and patched. Who may do what is tested in test/kubernetes. */
+/**
+ * Serves a fake cluster's Nodes over HTTP: get, list by label, and patch. Authorization is tested in test/kubernetes.
+ */
 import { fail } from "../../lib/core/app-error.ts";
 import type { Http } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -11,14 +13,18 @@ export const KUBECONFIG = JSON.stringify({
   users: [{ user: { "client-certificate-data": pem("CERTIFICATE"), "client-key-data": pem("PRIVATE KEY") } }],
 });
 
-type Notes = Readonly<Record<string, string | null>>;
+type StringMapPatch = Readonly<Record<string, string | null>>;
 
 interface Patch {
-  readonly metadata: { readonly resourceVersion?: string; readonly labels?: Notes; readonly annotations?: Notes };
+  readonly metadata: {
+    readonly resourceVersion?: string;
+    readonly labels?: StringMapPatch;
+    readonly annotations?: StringMapPatch;
+  };
   readonly spec?: { readonly unschedulable: boolean | null };
 }
 
-const merged = (before?: Notes, change?: Notes): Record<string, string> =>
+const merged = (before?: StringMapPatch, change?: StringMapPatch): Record<string, string> =>
   Object.fromEntries(
     Object.entries({ ...before, ...change }).flatMap(([key, value]) => (value === null ? [] : [[key, value]])),
   );
@@ -33,23 +39,23 @@ export function fakeNodesApi(kube: FakeKube): Http {
   };
   return async ({ url, post }) => {
     if (kube.failure !== undefined) return fail("refused", `${url} refused the connection`);
-    const answer = (status: number, json: object = {}) => ok({ status, url, body: Buffer.from(JSON.stringify(json)) });
+    const respond = (status: number, json: object = {}) => ok({ status, url, body: Buffer.from(JSON.stringify(json)) });
     const { pathname, searchParams } = new URL(url);
     const name = pathname.split("/")[4];
     if (name === undefined) {
       const [key = "", value] = searchParams.get("labelSelector")?.split("=") ?? [];
       const items = [...kube.nodes.keys()].map(objectOf).filter(({ metadata }) => metadata.labels?.[key] === value);
-      return answer(200, { items });
+      return respond(200, { items });
     }
     const node = kube.nodes.get(name);
-    if (node === undefined) return answer(404);
+    if (node === undefined) return respond(404);
     if (post !== undefined) {
       const { metadata, spec } = JSON.parse(post) as Patch;
-      if (![undefined, objectOf(name).metadata.resourceVersion].includes(metadata.resourceVersion)) return answer(409);
+      if (![undefined, objectOf(name).metadata.resourceVersion].includes(metadata.resourceVersion)) return respond(409);
       node.labels = merged(node.labels, metadata.labels);
       node.annotations = merged(node.annotations, metadata.annotations);
       if (spec !== undefined) node.unschedulable = spec.unschedulable === true;
     }
-    return answer(200, objectOf(name));
+    return respond(200, objectOf(name));
   };
 }

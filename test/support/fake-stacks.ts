@@ -1,21 +1,24 @@
-/** The part of k0s that applies manifests, as it was seen: ten tries in a minute, and then nothing until a file is touched. */
+/**
+ * Simulates k0s's manifest applier as it was observed: it tries ten times in a minute, and then stops until a file
+ * changes.
+ */
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
 import { kindKey, objectsIn, type ObjectId, shownName, type WantedObject } from "../../k0s/objects/wanted.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 const SECOND = 1_000;
-/** From the first of them. */
+/** The time of each attempt, measured from the first. */
 const TRIES_MS = [0, 1, 3, 6, 10, 15, 22, 30, 40, 55].map((seconds) => seconds * SECOND);
 
 export interface FakeStacks {
-  /** `k0s kubectl get -f -`, and whether its unit runs is nobody's concern here. */
+  /** Handles `k0s kubectl get -f -`, whether or not the k0s unit is running. */
   readonly k0s: FakeProgram;
   readonly journalctl: FakeProgram;
-  /** `APIVERSION KIND` that the cluster does not know. */
+  /** The kinds that the cluster does not know, as `APIVERSION KIND`. */
   readonly unknownKinds: Set<string>;
-  /** Why an object is refused, by its shown name. */
+  /** Maps an object's display name to the reason why the cluster rejects it. */
   readonly refused: Map<string, string>;
-  /** Shown names of what is in the cluster. */
+  /** The objects in the cluster, by display name. */
   readonly there: ReadonlyMap<string, WantedObject>;
   readonly tries: () => number;
 }
@@ -25,7 +28,7 @@ export function fakeStacks(): FakeStacks {
   const refused = new Map<string, string>();
   const there = new Map<string, WantedObject>();
   const lines: { readonly atMs: number; readonly text: string }[] = [];
-  /** By stack: the change that k0s is at, and how many of its tries are over. */
+  /** For each stack, the change that k0s is applying and the number of attempts made. */
   const runs = new Map<string, { readonly stamp: string; readonly beganMs: number; tried: number }>();
   let tries = 0;
 
@@ -33,11 +36,11 @@ export function fakeStacks(): FakeStacks {
     tries += 1;
     const errors = wanted.flatMap((object) => {
       const name = shownName(object);
-      const why = refused.get(name);
+      const reason = refused.get(name);
       if (unknownKinds.has(kindKey(object))) {
         return [`mapping error: no matches for kind "${object.kind}" in version "${object.apiVersion}"`];
       }
-      if (why !== undefined) return [`cannot create resource ${object.name}: ${why}`];
+      if (reason !== undefined) return [`cannot create resource ${object.name}: ${reason}`];
       there.set(name, object);
       return [];
     });
@@ -51,8 +54,10 @@ export function fakeStacks(): FakeStacks {
     return false;
   }
 
-  /** All that has happened until now: nobody looks in between. */
-  function pass(fake: FakeHost): void {
+  /**
+   * Runs every attempt that is due by now. Doing this lazily is safe, because nothing observes the state in between.
+   */
+  function catchUp(fake: FakeHost): void {
     const paths = fake.paths(K0S_MANIFESTS).filter((path) => path.endsWith(".yaml"));
     for (const stack of new Set(paths.map((path) => path.split("/").at(-2) ?? ""))) {
       const files = paths.filter((path) => path.startsWith(`${K0S_MANIFESTS}/${stack}/`));
@@ -71,10 +76,10 @@ export function fakeStacks(): FakeStacks {
     }
   }
 
-  function find(question: string): ReturnType<FakeProgram> {
-    const asked: readonly ObjectId[] = objectsIn(question);
-    const unknown = asked.filter((object) => unknownKinds.has(kindKey(object)));
-    const items = asked.flatMap((object) => {
+  function find(query: string): ReturnType<FakeProgram> {
+    const requested: readonly ObjectId[] = objectsIn(query);
+    const unknown = requested.filter((object) => unknownKinds.has(kindKey(object)));
+    const items = requested.flatMap((object) => {
       const copy = there.get(shownName(object));
       if (copy === undefined) return [];
       const { apiVersion, kind, name, namespace, whole } = copy;
@@ -93,11 +98,11 @@ export function fakeStacks(): FakeStacks {
     there,
     tries: () => tries,
     k0s: ({ stdinText }, fake) => {
-      pass(fake);
+      catchUp(fake);
       return find(stdinText);
     },
     journalctl: ({ argv }, fake) => {
-      pass(fake);
+      catchUp(fake);
       const sinceMs = Number(argv.find((each) => each.startsWith("--since=@"))?.slice("--since=@".length)) * SECOND;
       return lines
         .filter(({ atMs }) => atMs >= sinceMs)

@@ -1,4 +1,4 @@
-/** The units of a fake machine. */
+/** Simulates systemd and the units of a fake host. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import type { Systemd, UnitStatus } from "../../lib/core/ports.ts";
@@ -7,21 +7,21 @@ import { err, ok } from "../../lib/core/result.ts";
 import type { Call } from "./fake-call.ts";
 import type { FakeHost, FakeUnit } from "./fake-host-model.ts";
 
-/** RestartSec of the units that `k0s install` writes. */
+/** The RestartSec of the units that `k0s install` writes. */
 const RESTART_MS = 10_000;
 
 export interface FakeSystemdOptions {
   readonly call: Call;
   readonly hasFile: (path: string) => boolean;
   readonly host: () => FakeHost;
-  /** What a unit does whose file was found. */
+  /** Defines the behavior of a unit that is known only from its unit file. */
   readonly newUnits?: (name: string) => Partial<FakeUnit>;
 }
 
 export interface FakeSystemd {
   readonly systemd: Systemd;
   readonly unitTable: Map<string, FakeUnit>;
-  /** Everything is stopped, then what is enabled starts. */
+  /** Stops every unit and then starts the enabled ones. */
   boot(): void;
 }
 
@@ -32,21 +32,21 @@ export function fakeSystemd(
   const unitTable = new Map<string, FakeUnit>();
   let lastPid = 1000;
   for (const [name, unit] of Object.entries(units)) unitTable.set(name, newUnit(unit));
-  const called = <T>(name: string, work: () => Result<T, AppError>): Promise<Result<T, AppError>> =>
+  const tracked = <T>(name: string, work: () => Result<T, AppError>): Promise<Result<T, AppError>> =>
     call(name, work, () => err(appError("systemd", `${name.replace("systemd.", "systemctl ")} failed`)));
 
-  /** Since when a unit is in the state that it is in. */
+  /** The time at which each unit entered its current state. */
   const sinceMs = new WeakMap<FakeUnit, number>();
-  /** What has become of it while nobody looked. */
-  const pass = (name: string, unit: FakeUnit): void => {
+  /** Applies the exits and restarts that have happened to a unit since it was last queried. */
+  const catchUp = (name: string, unit: FakeUnit): void => {
     const nowMs = host().clock.monotonicMs();
     for (;;) {
-      const beganMs = sinceMs.get(unit) ?? nowMs;
-      sinceMs.set(unit, beganMs);
+      const enteredMs = sinceMs.get(unit) ?? nowMs;
+      sinceMs.set(unit, enteredMs);
       if (unit.activeState === "active") {
         const end = unit.ends?.(unit.restarts, host());
-        if (end === undefined || beganMs + end.afterMs > nowMs) return;
-        sinceMs.set(unit, beganMs + end.afterMs);
+        if (end === undefined || enteredMs + end.afterMs > nowMs) return;
+        sinceMs.set(unit, enteredMs + end.afterMs);
         Object.assign(unit, { activeState: "activating", subState: "auto-restart", result: "exit-code", mainPid: 0 });
         unit.journal = [
           ...unit.journal,
@@ -55,9 +55,9 @@ export function fakeSystemd(
           `${name}: Failed with result 'exit-code'.`,
         ];
       } else if (unit.subState === "auto-restart") {
-        if (beganMs + RESTART_MS > nowMs) return;
-        sinceMs.set(unit, beganMs + RESTART_MS);
-        const startedMs = beganMs + RESTART_MS;
+        if (enteredMs + RESTART_MS > nowMs) return;
+        sinceMs.set(unit, enteredMs + RESTART_MS);
+        const startedMs = enteredMs + RESTART_MS;
         Object.assign(unit, { activeState: "active", subState: "running", mainPid: (lastPid += 1), startedMs });
         unit.restarts += 1;
         unit.journal = [...unit.journal, `${name}: Scheduled restart job, restart counter is at ${unit.restarts}.`];
@@ -68,67 +68,67 @@ export function fakeSystemd(
   const unitOf = (name: string): FakeUnit | undefined => {
     const known = unitTable.get(name);
     if (known !== undefined) return known;
-    // A unit file that somebody wrote is a unit as soon as systemd is asked about it.
+    // A unit file written during the test becomes a unit the first time systemd is queried about it.
     if (!hasFile(`/etc/systemd/system/${name}`) && !hasFile(`/usr/lib/systemd/system/${name}`)) return undefined;
-    const made = newUnit(newUnits?.(name) ?? {});
-    unitTable.set(name, made);
-    return made;
+    const created = newUnit(newUnits?.(name) ?? {});
+    unitTable.set(name, created);
+    return created;
   };
   const onUnit = (name: string, change: (unit: FakeUnit) => Result<void, AppError>): Result<void, AppError> => {
     const unit = unitOf(name);
     return unit === undefined ? err(appError("unit-not-found", `systemd knows no unit ${name}`)) : change(unit);
   };
   const startUnit = (unit: FakeUnit): Result<void, AppError> => {
-    const fate = unit.onStart?.(host()) ?? ok(undefined);
-    unit.activeState = fate.ok ? "active" : "failed";
-    unit.subState = fate.ok ? "running" : "failed";
-    unit.result = fate.ok ? "success" : "exit-code";
-    unit.mainPid = fate.ok ? (lastPid += 1) : 0;
+    const result = unit.onStart?.(host()) ?? ok(undefined);
+    unit.activeState = result.ok ? "active" : "failed";
+    unit.subState = result.ok ? "running" : "failed";
+    unit.result = result.ok ? "success" : "exit-code";
+    unit.mainPid = result.ok ? (lastPid += 1) : 0;
     unit.startedMs = host().clock.monotonicMs();
     unit.restarts = 0;
     sinceMs.set(unit, host().clock.monotonicMs());
-    return fate;
+    return result;
   };
   const systemd: Systemd = {
-    daemonReload: () => called("systemd.daemonReload", () => ok(undefined)),
+    daemonReload: () => tracked("systemd.daemonReload", () => ok(undefined)),
     start: (name) =>
-      called(`systemd.start ${name}`, () =>
+      tracked(`systemd.start ${name}`, () =>
         onUnit(name, (unit) => (unit.activeState === "active" ? ok(undefined) : startUnit(unit))),
       ),
     stop: (name) =>
-      called(`systemd.stop ${name}`, () =>
+      tracked(`systemd.stop ${name}`, () =>
         onUnit(name, (unit) => {
           Object.assign(unit, { activeState: "inactive", subState: "dead", mainPid: 0 });
           unit.onStop?.(host());
           return ok(undefined);
         }),
       ),
-    restart: (name) => called(`systemd.restart ${name}`, () => onUnit(name, startUnit)),
+    restart: (name) => tracked(`systemd.restart ${name}`, () => onUnit(name, startUnit)),
     enable: (name) =>
-      called(`systemd.enable ${name}`, () =>
+      tracked(`systemd.enable ${name}`, () =>
         onUnit(name, (unit) => {
           unit.isEnabled = true;
           return ok(undefined);
         }),
       ),
     disable: (name) =>
-      called(`systemd.disable ${name}`, () =>
+      tracked(`systemd.disable ${name}`, () =>
         onUnit(name, (unit) => {
           unit.isEnabled = false;
           return ok(undefined);
         }),
       ),
     resetFailed: (name) =>
-      called(`systemd.resetFailed ${name}`, () =>
+      tracked(`systemd.resetFailed ${name}`, () =>
         onUnit(name, (unit) => {
           if (unit.activeState === "failed") Object.assign(unit, { activeState: "inactive", subState: "dead" });
           return ok(undefined);
         }),
       ),
     status: (name) =>
-      called(`systemd.status ${name}`, () => {
+      tracked(`systemd.status ${name}`, () => {
         const unit = unitOf(name);
-        if (unit !== undefined) pass(name, unit);
+        if (unit !== undefined) catchUp(name, unit);
         const status: UnitStatus = {
           loadState: unit?.loadState ?? "not-found",
           activeState: unit?.activeState ?? "inactive",
@@ -142,7 +142,7 @@ export function fakeSystemd(
         return ok(status);
       }),
     journalTail: (name, lines) =>
-      called(`systemd.journalTail ${name}`, () => ok((unitOf(name)?.journal ?? []).slice(-lines))),
+      tracked(`systemd.journalTail ${name}`, () => ok((unitOf(name)?.journal ?? []).slice(-lines))),
   };
 
   return {

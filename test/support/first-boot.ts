@@ -1,4 +1,7 @@
-/** A machine before its first boot, for tests of the whole of it: disks in a few words, k0s and files as on a node. */
+/**
+ * A fake machine before its first boot, for end-to-end bootstrap tests. Disks are modeled coarsely, while k0s and the
+ * files behave as on a node.
+ */
 import type { Source } from "../../config/source.ts";
 import type { Disk, Inventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
@@ -23,7 +26,7 @@ import { parseBootstrapStatus } from "../../supervisor/node/bootstrap-status.ts"
 import { createReporter } from "../../supervisor/first-boot/reporter.ts";
 import { checkFiles, writeFiles } from "../../lib/files/write.ts";
 
-/** Disks as far as first boot goes: members of an array, and the filesystem on it. */
+/** The fake machine and its disk state, which is reduced to array members and the filesystem on the array. */
 export interface World {
   readonly host: FakeHost;
   readonly state: State;
@@ -52,7 +55,7 @@ upgrades: {automatic: download, schedule: "Sun 03:00"}
 export function world(document: string | undefined, more: Readonly<Record<string, string>> = {}): World {
   const state = memoryState();
   const k0s = fakeK0s();
-  const made: World = {
+  const created: World = {
     state,
     members: new Map(),
     filesystem: undefined,
@@ -80,23 +83,23 @@ export function world(document: string | undefined, more: Readonly<Record<string
         },
         storage: ({ argv: [, verb, uuid = "", ...serials] }) => {
           if (verb === "create") {
-            made.destroyed.push(...serials);
-            for (const serial of serials) made.members.set(serial, uuid);
-            made.filesystem = undefined;
+            created.destroyed.push(...serials);
+            for (const serial of serials) created.members.set(serial, uuid);
+            created.filesystem = undefined;
           }
-          if (verb === "mkfs") made.filesystem = uuid;
-          if (verb === "mount") made.isMounted = true;
+          if (verb === "mkfs") created.filesystem = uuid;
+          if (verb === "mount") created.isMounted = true;
           return "";
         },
       },
     }),
   };
-  return made;
+  return created;
 }
 
-/** What the storage rooms do to disks, in one call each; their own crash tests are theirs. */
-function storageExecutors(of: World): Executors<StorageStep> {
-  const does = async ({ host }: StepContext, ...argv: string[]) => {
+/** Simulates each storage step with a single call. The storage modules have their own crash tests. */
+function storageExecutors(target: World): Executors<StorageStep> {
+  const runStorageCommand = async ({ host }: StepContext, ...argv: string[]) => {
     await host.exec({ argv: ["storage", ...argv] });
     return ok(undefined);
   };
@@ -104,30 +107,38 @@ function storageExecutors(of: World): Executors<StorageStep> {
   return {
     "disk:wipe": {
       argv: () => [],
-      check: async () => state(of.members.size === 0),
-      run: (_, context) => does(context, "wipe"),
+      check: async () => state(target.members.size === 0),
+      run: (_, context) => runStorageCommand(context, "wipe"),
     },
     "disk:filesystem": {
       argv: () => [],
-      check: async ({ uuid }) => state(of.filesystem === uuid),
-      run: ({ uuid }, context) => does(context, "mkfs", uuid),
+      check: async ({ uuid }) => state(target.filesystem === uuid),
+      run: ({ uuid }, context) => runStorageCommand(context, "mkfs", uuid),
     },
     "disk:mount": {
       argv: () => [],
-      check: async ({ files }, { host }) => (of.isMounted ? checkFiles(host, files) : state(false)),
+      check: async ({ files }, { host }) => (target.isMounted ? checkFiles(host, files) : state(false)),
       run: async ({ files }, context) => {
         await writeFiles(context.host, files);
-        return does(context, "mount");
+        return runStorageCommand(context, "mount");
       },
     },
-    "disk:unmount": { argv: () => [], check: async () => state(true), run: (_, context) => does(context, "unmount") },
+    "disk:unmount": {
+      argv: () => [],
+      check: async () => state(true),
+      run: (_, context) => runStorageCommand(context, "unmount"),
+    },
     "raid:create": {
       argv: () => [],
-      check: async ({ uuid }) => state([..."AB"].every((serial) => of.members.get(serial) === uuid)),
+      check: async ({ uuid }) => state([..."AB"].every((serial) => target.members.get(serial) === uuid)),
       run: ({ uuid, members }, context) =>
-        does(context, "create", uuid, ...members.map(({ identity }) => identity.serial ?? "")),
+        runStorageCommand(context, "create", uuid, ...members.map(({ identity }) => identity.serial ?? "")),
     },
-    "raid:assemble": { argv: () => [], check: async () => state(true), run: (_, context) => does(context, "assemble") },
+    "raid:assemble": {
+      argv: () => [],
+      check: async () => state(true),
+      run: (_, context) => runStorageCommand(context, "assemble"),
+    },
     "raid:config": {
       argv: () => [],
       check: async ({ files }, { host }) => checkFiles(host, files),
@@ -140,11 +151,11 @@ function storageExecutors(of: World): Executors<StorageStep> {
   };
 }
 
-function inventoryOf(of: World): Inventory {
+function inventoryOf(target: World): Inventory {
   const blank = machine("blank-pair");
-  const uuids = [...new Set(of.members.values())];
+  const uuids = [...new Set(target.members.values())];
   const disks = blank.disks.map((disk): Disk => {
-    const uuid = of.members.get(disk.identity.serial ?? "");
+    const uuid = target.members.get(disk.identity.serial ?? "");
     if (uuid === undefined) return disk;
     return {
       ...disk,
@@ -155,15 +166,17 @@ function inventoryOf(of: World): Inventory {
     uuid,
     name: "data",
     level: "raid1",
-    memberPaths: disks.filter((disk) => of.members.get(disk.identity.serial ?? "") === uuid).map((disk) => disk.path),
+    memberPaths: disks
+      .filter((disk) => target.members.get(disk.identity.serial ?? "") === uuid)
+      .map((disk) => disk.path),
     expectedMembers: 2,
-    ...(of.filesystem === undefined ? {} : { filesystemUuid: of.filesystem }),
+    ...(target.filesystem === undefined ? {} : { filesystemUuid: target.filesystem }),
   }));
   return { disks, arrays, unknown: [] };
 }
 
-export function services(of: World, changes: Partial<BootstrapServices> = {}): BootstrapServices {
-  const { host, state } = of;
+export function services(target: World, changes: Partial<BootstrapServices> = {}): BootstrapServices {
+  const { host, state } = target;
   const boot: BootFacts = { mode: "disk" };
   return {
     host: withLinks(host),
@@ -172,7 +185,7 @@ export function services(of: World, changes: Partial<BootstrapServices> = {}): B
     version: "0.1.0",
     cmdline: "",
     reporter: createReporter(host.files, paths.runDir, "bootstrap", () => undefined),
-    // Here every process is this one; one that died left its operation behind.
+    // Every simulated process is this one, so treat any running operation as left by a dead process.
     state: {
       ...state,
       operations: {
@@ -184,10 +197,10 @@ export function services(of: World, changes: Partial<BootstrapServices> = {}): B
       },
     },
     findDocument: (): Promise<Source> => findDocument(host, { paths, boot, cmdline: "" }),
-    readInventory: async () => ok(inventoryOf(of)),
+    readInventory: async () => ok(inventoryOf(target)),
     executors: (ports) => ({
       ...nodeExecutors(ports),
-      ...storageExecutors(of),
+      ...storageExecutors(target),
       ...wireguardExecutors,
       ...k0sExecutors,
     }),
@@ -198,7 +211,10 @@ export function services(of: World, changes: Partial<BootstrapServices> = {}): B
   };
 }
 
-/** `systemctl enable` makes a link, which is what has to be kept; the fake only remembers. */
+/**
+ * Makes `enable` create the symlink as `systemctl enable` does, because that link must be persisted. The plain fake
+ * only sets a flag.
+ */
 export function withLinks(host: FakeHost): FakeHost {
   const enable = async (unit: string) => {
     const enabled = await host.systemd.enable(unit);
@@ -221,20 +237,23 @@ export function joinToken(user: string, ca: string, server = "https://192.0.2.10
 }
 
 export const statusOf = ({ host }: World) => parseBootstrapStatus(host.text("/run/corium/bootstrap.json") ?? "");
-/** What makes a node: files that are kept, disks, unit, records. UUIDs by order of appearance: chosen anew, yet the same everywhere. */
-export function nodeOf(of: World): unknown {
+/**
+ * Captures what defines the node: persistent files, disks, the k0s unit and database records. UUIDs differ between
+ * runs, so they are numbered in order of appearance, which keeps their cross-references comparable.
+ */
+export function nodeOf(target: World): unknown {
   const names = new Map<string, string>();
   const node = {
-    members: [...of.members].toSorted(([a], [b]) => a.localeCompare(b)),
-    filesystem: of.filesystem,
-    kept: of.host.paths("/var/lib/corium/etc").map((path) => [path, of.host.text(path)]),
-    k0s: of.host.unitTable.get("k0scontroller.service")?.activeState,
-    marker: of.host.text(paths.marker) !== undefined,
-    baseline: of.state.baseline.get()?.hostname,
-    operations: of.state.operations.list().map(({ kind, phase }) => [kind, phase]),
-    owned: of.state.owned.list().map(({ name, uuid, filesystemUuid }) => [name, uuid, filesystemUuid]),
+    members: [...target.members].toSorted(([a], [b]) => a.localeCompare(b)),
+    filesystem: target.filesystem,
+    kept: target.host.paths("/var/lib/corium/etc").map((path) => [path, target.host.text(path)]),
+    k0s: target.host.unitTable.get("k0scontroller.service")?.activeState,
+    marker: target.host.text(paths.marker) !== undefined,
+    baseline: target.state.baseline.get()?.hostname,
+    operations: target.state.operations.list().map(({ kind, phase }) => [kind, phase]),
+    owned: target.state.owned.list().map(({ name, uuid, filesystemUuid }) => [name, uuid, filesystemUuid]),
   };
-  // JSON, systemd's escapes and md's colons are only other ways to write one.
+  // Normalize the UUID spellings that JSON, systemd escaping and md's colons produce.
   const text = JSON.stringify(node, null, 1).replaceAll("\\\\x2d", "-");
   const uuid = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8}(?::[0-9a-f]{8}){3}/g;
   return text.replace(uuid, (found) => {
@@ -244,13 +263,13 @@ export function nodeOf(of: World): unknown {
   });
 }
 
-export function powerOn(of: World): void {
-  of.isMounted = false;
-  of.host.boot();
-  // The fake takes a unit for enabled because it was; systemd looks for the link, which must have been kept.
-  const unit = of.host.unitTable.get("k0scontroller.service");
+export function powerOn(target: World): void {
+  target.isMounted = false;
+  target.host.boot();
+  // The fake remembers that a unit was enabled, but real systemd looks for the symlink, which must have been persisted.
+  const unit = target.host.unitTable.get("k0scontroller.service");
   const link = "/etc/systemd/system/multi-user.target.wants/k0scontroller.service";
-  if (unit !== undefined && of.host.node(link) === undefined) {
+  if (unit !== undefined && target.host.node(link) === undefined) {
     Object.assign(unit, { isEnabled: false, activeState: "inactive", subState: "dead" });
   }
 }

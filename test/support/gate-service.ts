@@ -1,4 +1,4 @@
-/** A node in service as the gate sees it: a real database, a machine in memory, k0s on it. */
+/** A bootstrapped node for testing the apply gate: a real database, and an in-memory host with a fake k0s. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -12,34 +12,40 @@ import { type FakeK0s, fakeK0s } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-const folders: string[] = [];
+const directories: string[] = [];
 
-/** For `afterEach`. */
+/** Removes the temporary directories of all test nodes. Call it in `afterEach`. */
 export function removeServices(): void {
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true });
+  for (const directory of directories.splice(0)) rmSync(directory, { recursive: true });
 }
 
-/** The file and, below /etc, its copy on the state partition. */
-const kept = (path: string): readonly string[] =>
+/** Returns the path and, for a file in /etc, its persistent copy on the state partition. */
+const withPersistentCopy = (path: string): readonly string[] =>
   path.startsWith("/etc/") ? [path, `/var/lib/corium${path}`] : [path];
 
 export interface GateService {
   readonly fake: FakeHost;
   readonly dependencies: ApplyDependencies;
-  /** As another process opens it: what the dead one had begun is abandoned. `bootId`: of another boot. */
+  /**
+   * Reopens the state as a new process would, so unfinished operations count as abandoned. Pass `bootId` to simulate a
+   * reboot.
+   */
   reopen(bootId?: string): ApplyDependencies;
   state(): State;
 }
 
-/** `isInMemory`: the database is none that could be lost, for tests that open it a thousand times. */
+/**
+ * Creates a node that runs the `before` document. `isInMemory` uses an in-memory database that is never closed, for
+ * tests that reopen it a thousand times.
+ */
 export function gateService(
   before: string,
   k0s: FakeK0s = fakeK0s({ slowness: 0 }),
   { isInMemory = false }: { readonly isInMemory?: boolean } = {},
 ): GateService {
-  const folder = mkdtempSync(join(tmpdir(), "corium-apply-"));
-  folders.push(folder);
-  const paths = { database: join(folder, "corium.db"), marker: join(folder, "marker") };
+  const directory = mkdtempSync(join(tmpdir(), "corium-apply-"));
+  directories.push(directory);
+  const paths = { database: join(directory, "corium.db"), marker: join(directory, "marker") };
   const memory = isInMemory ? memoryState() : undefined;
   const open = (): State => {
     if (memory !== undefined) return memory;
@@ -54,9 +60,9 @@ export function gateService(
   const rendered: Record<string, string> = {};
   for (const file of renderNode({ document, hostname: "n1", machineId: "m", addresses: {} }).files) {
     rendered[file.path] = sha256Of(file.content);
-    for (const path of kept(file.path)) fake.put(path, file.content, { mode: file.mode });
+    for (const path of withPersistentCopy(file.path)) fake.put(path, file.content, { mode: file.mode });
   }
-  for (const path of kept("/etc/corium/config.yaml")) fake.put(path, before, { mode: 0o600 });
+  for (const path of withPersistentCopy("/etc/corium/config.yaml")) fake.put(path, before, { mode: 0o600 });
   fake.unitTable.set("k0scontroller.service", {
     activeState: "active",
     subState: "running",
@@ -71,7 +77,7 @@ export function gateService(
   recordBaseline(state, before, { rendered, atMs: fake.clock.nowMs() });
   state.meta.set("in-service-at-ms", "1");
   writeFileSync(paths.marker, "");
-  const depend = (): ApplyDependencies => ({
+  const createDependencies = (): ApplyDependencies => ({
     host: fake,
     paths: { stateDir: "/var/lib/corium", config: "/etc/corium/config.yaml" },
     state,
@@ -80,12 +86,12 @@ export function gateService(
   });
   return {
     fake,
-    dependencies: depend(),
+    dependencies: createDependencies(),
     state: () => state,
     reopen: (bootId) => {
       if (!isInMemory) state.close();
       const opened = open();
-      // This very process has begun them; on a node their owner is gone.
+      // This process started the operations, but on a real node their owner would be gone.
       const alive = new Set<string>();
       const { operations } = opened;
       const abandoned = (): readonly Operation[] =>
@@ -95,7 +101,7 @@ export function gateService(
         operations.adopt(id, atMs);
       };
       state = { ...opened, operations: { ...operations, abandoned, adopt }, bootId: bootId ?? opened.bootId };
-      return depend();
+      return createDependencies();
     },
   };
 }

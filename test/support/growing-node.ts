@@ -1,4 +1,4 @@
-/** A node in service that is given storage: its records, and what its operator and its daemon do. */
+/** A bootstrapped node for tests that add storage, with its records and the actions of its operator and daemon. */
 import { parseDocument } from "../../config/load.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -13,25 +13,25 @@ export const BARE = "role: single\nnode: { name: n1 }\n";
 export function growingNode(machine: Pick<DiskAdding, "host" | "inventory">, text = BARE): DiskAdding {
   const state = memoryState();
   recordBaseline(state, text);
-  // Here every process is this one; one that died left its operation behind.
+  // Every simulated process is this one, so treat any running operation as left by a dead process.
   const abandoned = () => [state.operations.running()].filter((each) => each !== undefined);
   return {
     ...machine,
     state: { ...state, operations: { ...state.operations, abandoned } },
     paths: nodePaths(),
     version: "1",
-    parse: (given, nowMs) => parseDocument(given, { nowMs }),
+    parse: (source, nowMs) => parseDocument(source, { nowMs }),
     say: () => undefined,
   };
 }
 
-/** Plans, agrees and waits for the end; why it was refused or failed, if it was or did. */
+/** Plans and confirms a storage addition and waits for it to finish. Returns the reason if it was refused or failed. */
 export async function addStorage(node: DiskAdding, text: string, isOwnLost = false): Promise<string | undefined> {
   const planned = await lookAtAddition(node, { text, isOwnLost });
   if (planned.kind === "refused")
     return [planned.body.error, ...(planned.body.problems ?? []).map(formatFinding)].join("\n");
-  const begun = beginAddition(node, planned, { kind: "local" });
-  if (begun.kind === "busy") return begun.message;
-  await begun.ended;
-  return node.state.operations.get(begun.operation)?.failureReason;
+  const started = beginAddition(node, planned, { kind: "local" });
+  if (started.kind === "busy") return started.message;
+  await started.ended;
+  return node.state.operations.get(started.operation)?.failureReason;
 }

@@ -1,9 +1,9 @@
-/** The fenced blocks of the guides: what kind each is, and its lines. */
+/** Extracts the fenced code blocks from the guides. */
 import { join } from "node:path";
 
 export const root = join(import.meta.dir, "../..");
 
-/** Every page for people; architecture.md and the generated pages have tests of their own. */
+/** The user-facing guides. architecture.md and the generated pages have their own tests. */
 export const guides = [
   "README.md",
   "docs/first-node.md",
@@ -13,7 +13,7 @@ export const guides = [
   "docs/logs.md",
 ] as const;
 
-/** Those, and pages without commands to follow. */
+/** The guides, plus the pages that have no commands to follow. */
 export const pages = [...guides, "docs/overlay-and-ha.md", "docs/handover.md", "docs/monitoring.md"] as const;
 
 export interface Block {
@@ -40,7 +40,7 @@ export async function readGuide(page: string): Promise<readonly Block[]> {
   return blocksOf(page, await Bun.file(join(root, page)).text());
 }
 
-/** One command a line; no quoting is needed in a guide, so that people can type it. */
+/** Splits a block into commands, one per line. Guides avoid shell quoting, so that their commands are easy to type. */
 export const commandsOf = (block: Block): readonly (readonly string[])[] =>
   block.text
     .split("\n")

@@ -1,17 +1,17 @@
-/** A node in service, as far as its records go. */
+/** Writes the database records of a bootstrapped node. */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import type { Baseline } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 
-/** Records `text` as what the node runs; `more`: what a test wants otherwise than any node has it. */
+/** Records `text` as the document that the node runs. `overrides` replaces the default baseline fields. */
 export function recordBaseline(
   state: Pick<State, "documents" | "baseline">,
   text: string,
-  more: Partial<Omit<Baseline, "document">> = {},
+  overrides: Partial<Omit<Baseline, "document">> = {},
 ): void {
   const document = state.documents.add({
     text,
-    atMs: more.atMs ?? 1,
+    atMs: overrides.atMs ?? 1,
     requester: { kind: "document" },
     origin: "apply",
   });
@@ -26,6 +26,6 @@ export function recordBaseline(
     secretFingerprints: {},
     rendered: {},
     atMs: 1,
-    ...more,
+    ...overrides,
   });
 }

@@ -1,4 +1,7 @@
-/** `corium serve` as it is, on a state directory of its own, of a node in service; asked over its root-only socket. */
+/**
+ * Runs the real `corium serve` as a bootstrapped node in its own state directory, and queries it over its root-only
+ * socket.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -14,17 +17,17 @@ export interface Answer {
 
 export interface LiveProgram {
   readonly stateDir: string;
-  /** The same database, opened beside the program. */
+  /** The daemon's database, opened a second time by the test. */
   readonly state: State;
   post(path: string, body: object, headers?: Readonly<Record<string, string>>): Promise<Answer>;
-  /** The answer of a route that answers lines. */
+  /** Fetches a route that returns one JSON object per line. */
   lines(path: string): Promise<readonly Readonly<Record<string, unknown>>[]>;
   stop(): Promise<number>;
 }
 
 const MAIN = join(import.meta.dir, "../../main.ts");
 
-/** `document`: what the node runs, as its records say. Nothing of this machine is in them. */
+/** Starts the daemon with `document` recorded as its baseline. The records contain nothing from the test machine. */
 export async function startProgram(document: string): Promise<LiveProgram> {
   const stateDir = mkdtempSync(join(tmpdir(), "corium-live-"));
   const paths = nodePaths(stateDir, `${stateDir}/run`);
@@ -46,24 +49,24 @@ export async function startProgram(document: string): Promise<LiveProgram> {
       stderr: "pipe",
     },
   );
-  await listening(child.stderr);
+  await waitUntilListening(child.stderr);
   const socket = `${stateDir}/run/api.sock`;
-  const ask = (path: string, more: RequestInit = {}): Promise<Response> =>
+  const fetchLocal = (path: string, more: RequestInit = {}): Promise<Response> =>
     fetch(`http://localhost${path}`, { unix: socket, ...more });
   return {
     stateDir,
     state,
     async post(path, body, headers = {}) {
-      const answer = await ask(path, {
+      const response = await fetchLocal(path, {
         method: "POST",
         headers: { "content-type": "application/json", ...headers },
         body: JSON.stringify(body),
       });
-      const json = (await answer.json()) as Record<string, unknown>;
-      return { status: answer.status, body: json, etag: answer.headers.get("etag") ?? undefined };
+      const json = (await response.json()) as Record<string, unknown>;
+      return { status: response.status, body: json, etag: response.headers.get("etag") ?? undefined };
     },
     lines: async (path) =>
-      (await (await ask(path)).text())
+      (await (await fetchLocal(path)).text())
         .trim()
         .split("\n")
         .map((line) => JSON.parse(line) as Record<string, unknown>),
@@ -77,16 +80,19 @@ export async function startProgram(document: string): Promise<LiveProgram> {
   };
 }
 
-/** Until it says so; what it says later is read and dropped, so that it never waits for a reader. */
-async function listening(stderr: ReadableStream<Uint8Array>): Promise<void> {
-  const heard = Promise.withResolvers<void>();
+/**
+ * Waits until the daemon reports that it is listening. Later output is still read, so that the daemon never blocks on a
+ * full pipe.
+ */
+async function waitUntilListening(stderr: ReadableStream<Uint8Array>): Promise<void> {
+  const ready = Promise.withResolvers<void>();
   void (async () => {
-    let said = "";
+    let output = "";
     for await (const chunk of stderr) {
-      said += new TextDecoder().decode(chunk);
-      if (said.includes("listening on port")) heard.resolve();
+      output += new TextDecoder().decode(chunk);
+      if (output.includes("listening on port")) ready.resolve();
     }
-    heard.reject(new Error(`it ended: ${said}`));
+    ready.reject(new Error(`it ended: ${output}`));
   })();
-  await heard.promise;
+  await ready.promise;
 }

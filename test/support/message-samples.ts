@@ -1,6 +1,6 @@
 /**
- * One call of each message of the catalogue, for the reference and for the tests of their wording. A message without
- * a sample does not compile.
+ * Sample arguments for every message in the catalog, used by the reference docs and the wording tests. A message
+ * without a sample does not compile.
  */
 import { calendarSays } from "../../config/messages/calendar.ts";
 import type { Problem } from "../../config/messages/codes.ts";
@@ -12,8 +12,8 @@ import { outboundSays } from "../../config/messages/outbound.ts";
 import { rangeName, ruleSays } from "../../config/messages/rules.ts";
 import { valueSays } from "../../config/messages/values.ts";
 
-type Catalogue = Readonly<Record<string, (...given: never[]) => Problem>>;
-/** Several where the wording turns with what is given. */
+type Catalogue = Readonly<Record<string, (...args: never[]) => Problem>>;
+/** A message has several samples if its wording depends on its arguments. */
 type Samples<T extends Catalogue> = { readonly [K in keyof T]: readonly Parameters<T[K]>[] };
 
 const KEY_FIELDS = ["name", "endpoint", "subjectAltNames"];
@@ -291,10 +291,10 @@ const hostSamples: Samples<typeof hostSays> = {
 
 const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly Problem[] =>
   Object.entries(samples).flatMap(([name, calls]) =>
-    (calls as readonly (readonly never[])[]).map((given) => (catalogue[name] as Catalogue[string])(...given)),
+    (calls as readonly (readonly never[])[]).map((args) => (catalogue[name] as Catalogue[string])(...args)),
   );
 
-/** Every message that a document can get, in the order of the catalogue. */
+/** A sample of every problem that a document can have, in catalog order. */
 export const sampleProblems: readonly Problem[] = [
   ...callAll(decodeSays, decodeSamples),
   ...callAll(valueSays, valueSamples),

@@ -1,4 +1,4 @@
-/** Disks of a mirrored system as the inventory shows them, for planners. */
+/** Inventory disks of a mirrored system, for planner tests. */
 import { PARTITIONS, planLayout } from "../../boot/layout.ts";
 import { guidOf, partUuidsOf } from "../../boot/uuids.ts";
 import type { Disk } from "../../lib/core/disk.ts";
@@ -20,7 +20,7 @@ export const layout = planned.value;
 export const mirrorDisk = (serial: string, more: Partial<Disk> = {}): Disk =>
   blankDisk(`/dev/${serial}`, { serial, sizeBytes: DISK_BYTES }, more);
 
-/** One that the system runs from. */
+/** Creates a disk that the running system is installed on. */
 export const systemDisk = (serial: string): Disk =>
   mirrorDisk(serial, {
     isSystemDisk: true,

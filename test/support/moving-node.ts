@@ -1,6 +1,6 @@
 /**
- * What a move needs of a machine in memory that is in service: two cards, the unit of k0s, a Node that has the address with
- * which its kubelet was started last, and the two calls of etcd's gateway.
+ * Equips a bootstrapped fake host for an address change: two network interfaces, the k0s unit, a Node that reports the
+ * address its kubelet was last started with, and the two etcd gateway calls.
  */
 import { stringify } from "yaml";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
@@ -24,10 +24,10 @@ export const linksAt = (address: string): string =>
 
 export interface Moving {
   readonly network: FakeNetwork;
-  /** The name of k0s's service, and its file. */
+  /** The name of the k0s service. `unitPath` is its unit file. */
   readonly unit: string;
   readonly unitPath: string;
-  /** What the Node has; `isStuck`: it stays so. */
+  /** The address in the Node object. With `isStuck`, it never changes. */
   readonly node: { address: string | undefined; isStuck: boolean };
   readonly etcd: { peerUrl: string; refuses?: "list" | "update" | undefined };
   workers: readonly string[];
@@ -37,7 +37,10 @@ const PEM = ["CERTIFICATE", "EC PRIVATE KEY"]
   .map((what) => `-----BEGIN ${what}-----\nx\n-----END ${what}-----\n`)
   .join("");
 
-/** `address`: the one that it entered service with; none where k0s chose. */
+/**
+ * Prepares a fake node for an address change. `address` is the one it was bootstrapped with, or undefined if k0s chose
+ * it.
+ */
 export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address: string | undefined): Moving {
   const baseline = state.baseline.get();
   const document = baseline && parseDocument(baseline.document.text, { nowMs: ANY_TIME }).document;
@@ -60,7 +63,7 @@ export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address:
   );
   fake.sync();
 
-  const made: Moving = {
+  const fixture: Moving = {
     network: fakeNetwork(fake),
     unit,
     unitPath,
@@ -72,7 +75,7 @@ export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address:
   if (running === undefined) throw new Error("k0s does not run");
   fake.unitTable.delete("k0scontroller.service");
   const onStart = () => {
-    if (!made.node.isStuck) made.node.address = /--node-ip=([\d.]+)/.exec(fake.text(unitPath) ?? "")?.[1];
+    if (!fixture.node.isStuck) fixture.node.address = /--node-ip=([\d.]+)/.exec(fake.text(unitPath) ?? "")?.[1];
     return ok(undefined);
   };
   fake.unitTable.set(unit, { ...running, onStart });
@@ -81,17 +84,17 @@ export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address:
   }
   fake.programs.set("k0s", (call, host) =>
     call.argv.includes("nodes")
-      ? JSON.stringify({ kind: "List", items: ["n1", ...made.workers].map((name) => ({ metadata: { name } })) })
+      ? JSON.stringify({ kind: "List", items: ["n1", ...fixture.workers].map((name) => ({ metadata: { name } })) })
       : k0s.program(call, host),
   );
   fake.setHttp(async ({ url, post = "{}" }) => {
-    const answer = (json: object) => ok({ status: 200, url, body: new TextEncoder().encode(JSON.stringify(json)) });
+    const respond = (json: object) => ok({ status: 200, url, body: new TextEncoder().encode(JSON.stringify(json)) });
     if (url.startsWith(server)) {
-      return answer({ status: { addresses: [{ type: "InternalIP", address: made.node.address }] } });
+      return respond({ status: { addresses: [{ type: "InternalIP", address: fixture.node.address }] } });
     }
-    if (url.endsWith(`/${made.etcd.refuses}`)) return fail("refused", "connection refused");
-    made.etcd.peerUrl = (JSON.parse(post) as { peerURLs?: string[] }).peerURLs?.[0] ?? made.etcd.peerUrl;
-    return answer({ header: { member_id: "0" }, members: k0s.controlPlane.members.map((_, at) => ({ ID: `${at}` })) });
+    if (url.endsWith(`/${fixture.etcd.refuses}`)) return fail("refused", "connection refused");
+    fixture.etcd.peerUrl = (JSON.parse(post) as { peerURLs?: string[] }).peerURLs?.[0] ?? fixture.etcd.peerUrl;
+    return respond({ header: { member_id: "0" }, members: k0s.controlPlane.members.map((_, at) => ({ ID: `${at}` })) });
   });
-  return made;
+  return fixture;
 }

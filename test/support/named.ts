@@ -1,4 +1,4 @@
-/** What texts name: commands, fields of the document, pages. Found in messages of the program and in pages. */
+/** Finds the commands, document fields and pages that the program's messages and the docs mention. */
 import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { ENROLL_PATH } from "../../supervisor/server/routes/enroll.ts";
 import { GREETING_PATH } from "../../supervisor/restore/greeting.ts";
@@ -6,7 +6,10 @@ import { globalFlags } from "../../cctl/cli/context.ts";
 import { commands } from "../../cctl/command-table.ts";
 import { explain, explainAll } from "../../config/explain.ts";
 
-/** A string or template of a program; what a template puts in is one word. Good enough for formatted code. */
+/**
+ * Extracts the string and template literals from source code, replacing each template expression with one word. This is
+ * accurate enough for formatted code.
+ */
 export function stringsOf(code: string): readonly string[] {
   const bare = code.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|\s)\/\/ .*$/gm, "$1");
   const found = bare.match(/"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`(?:[^`\\]|\\[\s\S])*`/g) ?? [];
@@ -19,26 +22,26 @@ export function stringsOf(code: string): readonly string[] {
   );
 }
 
-/** Spans and blocks of code: outside of them a page speaks about cctl, not to it. */
+/** Extracts the code spans and blocks from a page. Outside them, "cctl" is prose rather than a command. */
 export const codeOf = (page: string): readonly string[] => {
   const blocks = [...page.matchAll(/^```.*\n([\s\S]*?)^```$/gm)].map(([, text]) => text ?? "");
   const rest = page.replace(/^```.*\n[\s\S]*?^```$/gm, "");
   return [...blocks, ...[...rest.matchAll(/`([^`]+)`/g)].map(([, text]) => text ?? "")];
 };
 
-/** The node's own code under the same names; their flags are theirs. */
+/** These commands reuse the node program's code under the same names, and define their own flags. */
 const offline = ["validate", "render", "schema", "explain"];
-/** Where a sentence is about cctl itself. */
+/** These words after "cctl" indicate a sentence about cctl rather than a command. */
 const verbs = ["is", "holds", "of", "waits"];
 
-/** Complaints about each `cctl …` of a text. */
+/** Reports each `cctl …` in the text that has an unknown command or flag. */
 export function wrongCommands(text: string): readonly string[] {
   return [...text.matchAll(/(?<![\w/.-])cctl((?: +[^\s`'"();,]+)+)/g)].flatMap(([whole, rest = ""]) => {
     const words = rest
       .trim()
       .split(/ +/)
       .map((word) => word.replace(/[.:]$/, ""));
-    // Before a command there may be flags of all commands, with their values.
+    // Skip any global flags and their values before the command.
     while (words[0]?.startsWith("-") === true) {
       const flag = globalFlags.find(({ name, short }) => words[0] === `--${name}` || words[0] === `-${short ?? name}`);
       if (flag === undefined) return [`${whole}: no flag of every command`];
@@ -54,14 +57,17 @@ export function wrongCommands(text: string): readonly string[] {
   });
 }
 
-/** The entry points of the program on the node, as its usage lists them; `ca` begins what a new CA signs. */
+/**
+ * The entry points of the node's program, as its usage lists them. `ca` is allowed because the text that a new CA signs
+ * starts with it.
+ */
 const entryPoints = [
   ...(await Bun.file(`${import.meta.dir}/../../main.ts`).text()).matchAll(/^ {2}"?([\w-]+)"?: async/gm),
 ]
   .map(([, name]) => name ?? "")
   .concat("version", "help", "ca", "COMMAND");
 
-/** Complaints about each `corium …`; of a text in which that is code, not the name of the system. */
+/** Reports each unknown `corium …` command. Pass only code, where the word is not the product name. */
 export const wrongPrograms = (code: string): readonly string[] =>
   [...code.matchAll(/^(?:\/usr\/bin\/)?corium +(\w[\w-]*)/gm)].flatMap(([whole, name = ""]) =>
     entryPoints.includes(name) ? [] : [`${whole}: no command`],
@@ -73,21 +79,21 @@ const field = new RegExp(
   "g",
 );
 
-/** Files and hosts that begin like a field; secrets of volumes are called so among themselves. */
-const other =
+/** Matches file names and hostnames that look like fields, and the internal names of volume secrets. */
+const notAField =
   /\.(?:ya?ml|json|ts|tar\.gz)$|\.example\.|kubernetes|k8s|k0sproject|^cluster\.local$|^luks\[X\]\.(?:key|recoveryKey)$/;
 
-/** Fields by their path: `cluster.endpoint`. */
+/** Reports the field paths in the text, such as `cluster.endpoint`, that the schema does not have. */
 export const wrongFields = (text: string): readonly string[] =>
   (text.match(field) ?? [])
     .map((path) => path.replace(/X$/, ""))
-    .filter((path) => !other.test(path) && "near" in explain(path));
+    .filter((path) => !notAField.test(path) && "near" in explain(path));
 
 const routes = [...ALL_ROUTES.map(({ path }) => path), ENROLL_PATH, GREETING_PATH].map((path) => path.split("/"));
-/** `:id`, `{id}`, `ID` and what a template puts in. */
-const isOpen = (part: string): boolean => /^(?::\w+|\{\w+\}|[A-Z]+)$/.test(part);
+/** Matches a path parameter: `:id`, `{id}`, `ID` or a template expression. */
+const isPathParameter = (part: string): boolean => /^(?::\w+|\{\w+\}|[A-Z]+)$/.test(part);
 
-/** Paths of the API. */
+/** Reports the API paths in the text that match no route. */
 export function wrongRoutes(text: string): readonly string[] {
   const named = text.match(/(?<![\w.])\/v1\/[\w/.:{}-]*[\w}](?![\w/])/g) ?? [];
   return named.filter((path) => {
@@ -95,10 +101,10 @@ export function wrongRoutes(text: string): readonly string[] {
     return !routes.some(
       (route) =>
         route.length === parts.length &&
-        route.every((part, at) => part === parts[at] || isOpen(part) || isOpen(parts[at] ?? "")),
+        route.every((part, at) => part === parts[at] || isPathParameter(part) || isPathParameter(parts[at] ?? "")),
     );
   });
 }
 
-/** From the root of the tree, as messages and comments name them. */
+/** Finds the docs pages that a text mentions by their path from the repository root, as messages and comments do. */
 export const pagesIn = (text: string): readonly string[] => text.match(/(?<![\w/.-])docs\/[\w./-]+\.md/g) ?? [];

@@ -1,4 +1,4 @@
-/** One TLS connection of an operator, kept open: which connection a request comes over is what some answers depend on. */
+/** A persistent TLS connection of an operator. Some responses depend on which connection carries the request. */
 import { connect } from "node:tls";
 import type { KeyPair } from "../../lib/pki/model.ts";
 
@@ -44,7 +44,7 @@ export async function openOperator(port: number, credentials: KeyPair): Promise<
   };
 }
 
-/** Undefined until all of it is there. */
+/** Returns the body of an HTTP response, or undefined until all of it has arrived. */
 function bodyOf(text: string): string | undefined {
   const at = text.indexOf("\r\n\r\n");
   if (at < 0) return undefined;
@@ -63,14 +63,14 @@ function bodyOf(text: string): string | undefined {
   }
 }
 
-/** One request over a connection of its own. */
+/** Sends one request over a new connection. */
 export async function askAs(
   port: number,
   credentials: KeyPair,
   ...request: Parameters<OperatorConnection["call"]>
 ): Promise<OperatorAnswer> {
   const connection = await openOperator(port, credentials);
-  const answer = await connection.call(...request);
+  const response = await connection.call(...request);
   connection.close();
-  return answer;
+  return response;
 }

@@ -23,7 +23,7 @@ export const listed = (version: string, more: Partial<Listed> = {}): Listed => (
   ...more,
 });
 
-/** Good for thirty days. */
+/** Creates a release index that is valid for thirty days. */
 export const indexOf = (releases: readonly Listed[], issuedAtMs: number): ReleaseIndex => ({
   format: 1,
   issuedAt: new Date(issuedAtMs).toISOString(),

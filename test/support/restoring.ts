@@ -1,4 +1,6 @@
-/** A machine in memory with the API that restores it, and backups whose datastore is a line of text. */
+/**
+ * Helpers for restore tests: an in-memory machine with the restore API, and backups whose datastore is a line of text.
+ */
 import { gunzipSync } from "node:zlib";
 import { decrypt } from "../../lib/archive/age.ts";
 import { clusterIdOf } from "../../lib/archive/archive.ts";
@@ -44,7 +46,7 @@ const archiveOf = (datastore: string): Uint8Array =>
 
 export const K0S_ARCHIVE = archiveOf("kine-state-backup.db");
 
-/** Puts k0s's archive where an accepted upload is. */
+/** Places a k0s archive where an accepted upload is stored. */
 export function stageArchive(host: FakeHost, archive: Uint8Array = K0S_ARCHIVE): Staged {
   const key = "5".repeat(64);
   host.put(ACCEPTED, cipherAt(key, 0).update(archive));
@@ -58,7 +60,7 @@ export function databaseImage(fill: (state: State) => void = () => undefined): U
   return database.serialize();
 }
 
-/** What cctl sends of a backup. */
+/** Creates a decrypted backup, which is what cctl uploads. */
 export async function openedBackup(facts: Partial<BackupFacts> = {}, content: Partial<SampleContent> = {}) {
   const { key, recipient } = await operatorKey();
   const k0s = facts.datastore === "etcd" ? archiveOf("etcd-snapshot.db") : K0S_ARCHIVE;
@@ -79,7 +81,10 @@ function unpackGzipped(archive: Uint8Array): ReturnType<typeof unpackTar> {
   }
 }
 
-/** Teaches the machine's k0s to restore. As k0s does, it syncs nothing, and an old log beside SQLite is the end of it. */
+/**
+ * Adds `restore` to the host's fake k0s. Like real k0s, it syncs nothing, and a stale WAL file corrupts the SQLite
+ * database.
+ */
 export function canRestore(host: FakeHost): void {
   const k0s = host.programs.get("k0s");
   const program: FakeProgram = (request, fake) => {
@@ -122,7 +127,7 @@ export const restoreService = (host: Host, state: State, more: Partial<RestorePo
   ...more,
 });
 
-/** As cctl does it. */
+/** Uploads a backup and requests a restore, as cctl does. */
 export async function askToRestore(
   { call }: Pick<FakeApi, "call">,
   plain: Uint8Array,
@@ -132,6 +137,6 @@ export async function askToRestore(
   await call("PUT", "/v1/restore/backup?offset=0", { bytes: plain.subarray(0, half) });
   await call("PUT", `/v1/restore/backup?offset=${half}`, { bytes: plain.subarray(half) });
   const json = { sha256: sha256Of(plain), ...more };
-  const answered = await call("POST", `/v1/restore${isDry ? "?dryRun=true" : ""}`, { json });
-  return { ...answered, answer: answered.json as unknown as RestoreAnswer };
+  const response = await call("POST", `/v1/restore${isDry ? "?dryRun=true" : ""}`, { json });
+  return { ...response, answer: response.json as unknown as RestoreAnswer };
 }

@@ -1,10 +1,13 @@
 import { expect, test } from "bun:test";
 import { parseDocument, type ParseOptions } from "../../config/load.ts";
 
-/** What the case shows, the document, and all findings as `code path`, in the order of the document. */
+/** A validation test case: its name, the document, and every expected finding as `code path`, in document order. */
 export type RuleCase = readonly [shows: string, document: string, ...findings: string[]];
 
-/** Through the parser, as people meet the rule: positions and what other rules say are part of the answer. */
+/**
+ * Defines a test for each case. The document goes through the real parser, so the order of findings and the other
+ * rules' findings are checked too.
+ */
 export function ruleCases(cases: readonly RuleCase[], options: Partial<ParseOptions> = {}): void {
   test.each(cases.map(([shows, document, ...findings]) => [shows, document, findings] as const))(
     "%s",
@@ -15,7 +18,7 @@ export function ruleCases(cases: readonly RuleCase[], options: Partial<ParseOpti
   );
 }
 
-/** A disk that nobody else names. */
+/** Returns a stable by-id device path with the given name. */
 export const disk = (name: string): string => `/dev/disk/by-id/${name}`;
 
 export const KEY = "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=";

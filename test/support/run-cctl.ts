@@ -1,4 +1,6 @@
-/** The whole client in this process: real TLS, a store and documents in memory. Large files are real ones. */
+/**
+ * Runs the whole cctl client in this process, with real TLS and an in-memory store and documents. Large files are real.
+ */
 import { run } from "../../cctl/cctl.main.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
@@ -9,17 +11,17 @@ export interface Ran {
   readonly status: number;
   readonly out: string;
   readonly err: string;
-  /** Both, in the order in which they were printed. */
+  /** Standard output and standard error, interleaved in the order they were printed. */
   readonly all: string;
 }
 
 export interface RunOptions {
-  /** A person is there and says this, one line per question; absent: nobody is. */
+  /** The user's replies, one per prompt. If it is absent, the session is not interactive. */
   readonly answers?: readonly string[];
   readonly stdin?: string;
   readonly home?: string;
   readonly isTerminal?: boolean;
-  /** Ctrl-C. */
+  /** Aborting this signal simulates Ctrl-C. */
   readonly signal?: AbortSignal;
 }
 
@@ -27,30 +29,30 @@ export async function runCctl(host: FakeHost, argv: readonly string[], options: 
   let out = "";
   let err = "";
   let all = "";
-  const left = [...(options.answers ?? [])];
+  const remainingAnswers = [...(options.answers ?? [])];
   const print = (text: string): void => {
     out += text;
     all += text;
   };
-  const complain = (text: string): void => {
+  const printError = (text: string): void => {
     err += text;
     all += text;
   };
   const io: CommandIo = {
     out: print,
-    err: complain,
+    err: printError,
     readStdin: async () => options.stdin ?? "",
     ...(options.answers === undefined
       ? {}
       : {
           ask: async (question: string) => {
-            const answer = left.shift();
-            complain(`${question}${answer ?? ""}\n`);
+            const answer = remainingAnswers.shift();
+            printError(`${question}${answer ?? ""}\n`);
             return answer;
           },
           askSecret: async (question: string) => {
-            complain(`${question}\n`);
-            return left.shift();
+            printError(`${question}\n`);
+            return remainingAnswers.shift();
           },
         }),
     env: { HOME: options.home ?? "/home/ann", USER: "ann" },

@@ -1,24 +1,27 @@
-/** An S3-compatible store on loopback, in memory: one bucket and one key, with signatures checked as Signature Version 4 has them. */
+/**
+ * An in-memory S3-compatible server on loopback, with one bucket and one access key. It verifies Signature Version 4.
+ */
 import { createHmac } from "node:crypto";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 
 export const S3_KEY = { id: "corium", secret: "s3-secret-of-the-test" };
 const BUCKET = "shop";
-/** So few that every list of a test has several pages. */
-const PAGE = 2;
+/** The page size is small, so that every listing in a test has several pages. */
+const PAGE_SIZE = 2;
 
 export interface S3Server {
   readonly endpoint: string;
   readonly objects: Map<string, Uint8Array>;
-  /** `spoils`: it keeps other bytes than it was given. `hangs`: it never answers. */
+  /** `spoils` stores corrupted bytes, and `hangs` never responds. */
   fault: "spoils" | "hangs" | undefined;
   readonly close: () => Promise<void>;
 }
 
 function isSigned(request: Request): boolean {
-  const said = /Credential=([^/]+)\/([^,]+), ?SignedHeaders=([^,]+), ?Signature=(\w+)/;
-  const [, id, scope = "", names = "", signature] = said.exec(request.headers.get("authorization") ?? "") ?? [];
+  const authorizationPattern = /Credential=([^/]+)\/([^,]+), ?SignedHeaders=([^,]+), ?Signature=(\w+)/;
+  const [, id, scope = "", names = "", signature] =
+    authorizationPattern.exec(request.headers.get("authorization") ?? "") ?? [];
   const { pathname, search } = new URL(request.url);
   const header = (name: string): string => request.headers.get(name) ?? "";
   const canonical = [
@@ -41,17 +44,17 @@ function isSigned(request: Request): boolean {
 const refusal = (status: number, code: string): Response =>
   new Response(`<Error><Code>${code}</Code><Message>the store says no</Message></Error>`, { status });
 
-/** With `keys`, which name `localhost`, it speaks https. */
+/** Starts the server. It uses HTTPS if given `keys`, whose certificate must be for `localhost`. */
 export function startS3(keys?: KeyPair): S3Server {
   const objects = new Map<string, Uint8Array>();
   function list(query: URLSearchParams): Response {
     const keys = [...objects.keys()].filter((key) => key.startsWith(query.get("prefix") ?? "")).toSorted();
     const from = Number(query.get("continuation-token"));
     const rows = keys
-      .slice(from, from + PAGE)
+      .slice(from, from + PAGE_SIZE)
       .map((key) => `<Contents><Key>${key}</Key><Size>${objects.get(key)?.length}</Size></Contents>`);
-    const isMore = from + PAGE < keys.length;
-    const next = isMore ? `<NextContinuationToken>${from + PAGE}</NextContinuationToken>` : "";
+    const isMore = from + PAGE_SIZE < keys.length;
+    const next = isMore ? `<NextContinuationToken>${from + PAGE_SIZE}</NextContinuationToken>` : "";
     return new Response(
       `<ListBucketResult><IsTruncated>${isMore}</IsTruncated>${next}${rows.join("")}</ListBucketResult>`,
     );

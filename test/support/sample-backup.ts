@@ -1,4 +1,4 @@
-/** A backup that no node made, for tests of what opens and restores one. */
+/** A synthetic backup, for tests of the code that opens and restores backups. */
 import { gzipSync } from "node:zlib";
 import { decrypt, makeIdentity, type Opener, recipientsOf } from "../../lib/archive/age.ts";
 import { openBackup, payloadOf, sealBackup } from "../../lib/archive/archive.ts";
@@ -11,7 +11,7 @@ import type { ByteRange } from "../../lib/core/byte-stream.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 
-/** The content of a backup that is small enough for memory. */
+/** The content of a backup that is small enough to hold in memory. */
 export type SampleContent = Omit<BackupContent, "k0s" | "database"> & Readonly<Record<"k0s" | "database", Uint8Array>>;
 
 export const k0sArchive = (files: Readonly<Record<string, string | Uint8Array>>): Uint8Array =>
@@ -44,14 +44,14 @@ export const SAMPLE_CONTENT: SampleContent = {
   files: [{ path: "/etc/corium/secrets/registry", mode: 0o600, content: Buffer.from("hunter2") }],
 };
 
-/** `sealBackup`, in memory. */
+/** Runs `sealBackup` and collects the result in memory. */
 export async function sealSample(facts: BackupFacts, content: SampleContent, recipients: readonly string[]) {
   const payloads = { k0s: payloadOf(content.k0s), database: payloadOf(content.database) };
   const sealed = await sealBackup(facts, { ...content, ...payloads }, recipients);
   return sealed.ok ? ok({ ...sealed.value, bytes: await collect(sealed.value.chunks) }) : sealed;
 }
 
-/** `openBackup`, in memory. */
+/** Runs `openBackup` on bytes in memory. */
 export async function openSample(
   { name, bytes }: { readonly name: string; readonly bytes: Uint8Array },
   opener: Opener,

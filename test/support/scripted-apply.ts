@@ -1,4 +1,4 @@
-/** A node that answers an apply by a script, and an operator who is enrolled with it. */
+/** A node that responds to an apply from a script, and an operator who is enrolled with it. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { Operation } from "../../state/model.ts";
@@ -11,22 +11,22 @@ export interface Enrolled {
   readonly node: ScriptedNode;
 }
 
-/** The fingerprint of the certificate of whoever was enrolled last. */
-let own = "";
+/** The certificate fingerprint of the most recently enrolled operator. */
+let lastFingerprint = "";
 
-/** The caller closes the node. */
+/** Starts a scripted node and enrolls an operator with it. The caller must close the node. */
 export async function enrollScripted(
-  answer: (request: Received) => Scripted,
+  respond: (request: Received) => Scripted,
   headers: () => Readonly<Record<string, string>> = () => ({}),
 ): Promise<Enrolled> {
   const node = await scriptedNode((request) =>
     request.path === "/v1/health" && request.method === "GET"
       ? { body: { status: "ok" }, headers: headers() }
-      : answer(request),
+      : respond(request),
   );
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
-  own = fingerprintOfPem(host.text("/home/ann/.corium/client.crt") ?? "") ?? "none";
+  lastFingerprint = fingerprintOfPem(host.text("/home/ann/.corium/client.crt") ?? "") ?? "none";
   host.put(
     "/home/ann/.corium/config.yaml",
     `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: node1\n`,
@@ -43,13 +43,13 @@ export const requesterWith = (fingerprint: string): Operation["requester"] => ({
   address: "192.0.2.1",
 });
 
-/** Requested by whoever was enrolled last. */
+/** Creates an apply operation that the most recently enrolled operator requested. */
 export const operation = (phase: Operation["phase"], more: Partial<Operation> = {}): Operation => ({
   id: "op1",
   kind: "apply",
   phase,
   steps: [],
-  requester: requesterWith(own),
+  requester: requesterWith(lastFingerprint),
   version: "1.0.0",
   createdAtMs: 0,
   ...more,
@@ -65,7 +65,7 @@ export const plan: ApplyAnswer = {
   etag: '"e1"',
 };
 
-/** `end`: what a follower of the operation is told. */
+/** Scripts a successful apply. `end` lists the updates sent to a client that follows the operation. */
 export const applying =
   (end: readonly Operation[]) =>
   ({ path }: Received): Scripted => {

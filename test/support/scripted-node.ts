@@ -1,4 +1,7 @@
-/** A TLS peer that answers requests as a test says, and remembers them: for what a real node would rarely do. */
+/**
+ * A TLS server that records requests and responds as a test dictates. Use it for behavior that a real node rarely
+ * shows.
+ */
 import { type Server, createServer } from "node:tls";
 import type { AddressInfo } from "node:net";
 import { realRandom } from "../../lib/host/random.ts";
@@ -15,9 +18,9 @@ export interface Received {
 export interface Scripted {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
-  /** An object becomes JSON. */
+  /** The response body. Anything other than a string is sent as JSON. */
   readonly body?: unknown;
-  /** The connection is cut after the body was promised to go on. */
+  /** If set, the connection closes before the announced body length is reached. */
   readonly breaksOff?: true;
 }
 
@@ -28,7 +31,7 @@ export interface ScriptedNode {
   readonly close: () => void;
 }
 
-export async function scriptedNode(answer: (request: Received) => Scripted): Promise<ScriptedNode> {
+export async function scriptedNode(respond: (request: Received) => Scripted): Promise<ScriptedNode> {
   const pair = await mintServer({ hostname: "scripted", nowMs: Date.now(), random: realRandom });
   const requests: Received[] = [];
   const server: Server = createServer({ key: pair.privateKey, cert: pair.certificate, minVersion: "TLSv1.3" });
@@ -41,7 +44,7 @@ export async function scriptedNode(answer: (request: Received) => Scripted): Pro
       if (request === undefined) return;
       text = "";
       requests.push(request);
-      const { status = 200, headers = {}, body = "", breaksOff } = answer(request);
+      const { status = 200, headers = {}, body = "", breaksOff } = respond(request);
       const content = typeof body === "string" ? body : JSON.stringify(body);
       const length = Buffer.byteLength(content) + (breaksOff === true ? 1 : 0);
       const all = { "Content-Type": "application/json", "Content-Length": String(length), ...headers };

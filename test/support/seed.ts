@@ -24,7 +24,7 @@ export const seedsIn = (output: string): readonly string[] => [...new Set(output
 
 let calls = 0;
 
-/** Returns other bytes at each call, and the same series in each run. Use it for keys and filler. */
+/** Returns different bytes on each call, but the same series in every run. Use it for keys and filler. */
 export function seededBytes(length: number): Buffer {
   calls += 1;
   return createHash("shake256", { outputLength: length })

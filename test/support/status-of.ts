@@ -1,4 +1,4 @@
-/** What a node in memory says of itself; each part of it that a test does not give is well. */
+/** Builds the status of an in-memory node. Every part that a test does not override is healthy. */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";

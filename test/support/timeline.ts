@@ -1,28 +1,28 @@
-/** Things that happen to a machine while a watch of it sleeps. */
+/** Schedules events on a fake host that happen while a watcher sleeps. */
 import type { FakeHost } from "./fake-host.ts";
 
-/** Seconds from now on, in order. */
+/** A list of actions, in order, each with the number of seconds from now at which it runs. */
 export type Timeline = readonly (readonly [seconds: number, then: () => void])[];
 
 /**
- * The host, on whose clock each of these happens before the sleep that reaches it is over: however fast the fake's time
- * goes by, the watch does not overtake them.
+ * Wraps a host so that each action runs before the sleep that reaches its time returns. A watcher therefore never gets
+ * ahead of the timeline, however fast the fake clock runs.
  */
 export function withTimeline(host: FakeHost, plan: Timeline): FakeHost {
   const startMs = host.clock.monotonicMs();
-  const left = [...plan];
-  const happen = (): void => {
+  const remaining = [...plan];
+  const runDueActions = (): void => {
     for (;;) {
-      const [first] = left;
+      const [first] = remaining;
       if (first === undefined || host.clock.monotonicMs() - startMs < first[0] * 1_000) return;
-      left.shift();
+      remaining.shift();
       first[1]();
     }
   };
-  happen();
+  runDueActions();
   const sleep: FakeHost["clock"]["sleep"] = async (ms, signal) => {
     await host.clock.sleep(ms, signal);
-    happen();
+    runDueActions();
   };
   return { ...host, clock: { ...host.clock, sleep } };
 }

@@ -1,4 +1,7 @@
-/** A node with an upgrade timer, in memory: its source, its cluster, and a stand-in for staging and the trial. */
+/**
+ * An in-memory node with an upgrade timer, including its release source, its cluster, and fakes for staging and the
+ * trial boot.
+ */
 import type { Listed } from "../../lib/bundle/index-model.ts";
 import { signIndex } from "../../lib/bundle/index-signature.ts";
 import { KEYRING_FILE } from "../../lib/bundle/model.ts";
@@ -26,7 +29,7 @@ export const documentWith = (upgrades: string, role = "single"): string =>
   `role: ${role}\nupgrades: {${upgrades}, source: {url: "${SOURCE}"}}\n` +
   (role === "worker" ? "join: {tokenFrom: {file: /etc/corium/secrets/token}}\n" : "");
 
-/** The controllers n1, n2 and n3, and the Lease of upgrades. */
+/** Simulates the controllers n1, n2 and n3 and the upgrade Lease. */
 export function fakeControllers() {
   const kube = fakeKube("n1", "n2", "n3");
   const cluster = {
@@ -69,13 +72,13 @@ export function fakeControllers() {
 interface Slots {
   target?: UpgradeAnswer["target"] | undefined;
   failed: UpgradeAnswer["failed"];
-  /** By URL: what staging it puts into the slot. */
+  /** Maps each bundle URL to the release that staging it writes to the slot. */
   readonly bundles: Map<string, Listed>;
   readonly stagedUrls: string[];
   onStage?: () => unknown;
-  /** Why no trial may begin. */
+  /** If set, a trial boot is refused with this reason. */
   refusal?: string;
-  /** The operation of the trial, once the other slot is armed. */
+  /** The trial boot's operation, once the other slot is armed. */
   trial?: Run;
 }
 
@@ -120,15 +123,15 @@ export function timerNode(
     async apply({ isDryRun }) {
       const to = slots.target;
       if (to === undefined || slots.refusal !== undefined) return fail("refused", slots.refusal ?? "nothing is staged");
-      const begun = {
+      const started = {
         plan: { from: running, to, k0s: "same" as const, effects: [], oneWay: [] },
         ended: Promise.resolve(),
       };
-      if (isDryRun) return ok(begun);
+      if (isDryRun) return ok(started);
       slots.trial = begin("upgrade");
       state.meta.set("trial", "{}");
       slots.target = { ...to, state: "trial" };
-      return ok({ ...begun, operation: slots.trial.id });
+      return ok({ ...started, operation: slots.trial.id });
     },
   };
   const serve = (text: string): void =>
@@ -151,7 +154,7 @@ export function timerNode(
     slots,
     serve,
     publish,
-    /** Oldest first. */
+    /** Returns the messages of the events of this kind, oldest first. */
     events: (kind: string): readonly string[] =>
       state.events.last().flatMap((event) => (event.kind === kind ? event.message : [])),
     report(runs = running): AutomaticAnswer | undefined {
@@ -164,7 +167,7 @@ export function timerNode(
 
 export type TimerNode = ReturnType<typeof timerNode>;
 
-/** Calls `then` at each wait between two attempts. */
+/** Calls `then` during each wait between two upgrade attempts. */
 export function whenWaiting({ host }: TimerNode, then: (waits: number) => unknown): void {
   const sleep = host.clock.sleep.bind(host.clock);
   let waits = 0;
@@ -174,7 +177,7 @@ export function whenWaiting({ host }: TimerNode, then: (waits: number) => unknow
   };
 }
 
-/** The node is back on its old release. */
+/** Simulates a failed trial boot, after which the node is back on its old release. */
 export function failTrial({ slots }: TimerNode): void {
   if (slots.target === undefined || slots.trial === undefined) throw new Error("no release is on trial");
   slots.trial.end({ phase: "rolled-back", failureReason: "a panic" });

@@ -1,4 +1,7 @@
-/** The node on a machine with two slots (two-slots.ts): what it runs, and all that the gates of a trial look at. */
+/**
+ * The node on a machine with two slots (two-slots.ts): its documents, and everything that a trial boot's health gates
+ * check.
+ */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { ANY_TIME, parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -29,7 +32,9 @@ const parsed = new Map<string, ParsedDocument>();
 export const parse = (text: string): ParsedDocument =>
   parsed.getOrInsertComputed(text, () => parseDocument(text, { nowMs: ANY_TIME }));
 
-/** The older release wrote every file that k0s reads otherwise, and knew no timers. */
+/**
+ * Installs the files and baseline of the older release, which rendered every k0s file differently and had no timers.
+ */
 export function installOld(host: FakeHost, state: State, text: string, unit: string): void {
   const { document, findings } = parse(text);
   if (document === undefined) throw new Error(JSON.stringify(findings));
@@ -51,7 +56,7 @@ export function installOld(host: FakeHost, state: State, text: string, unit: str
 }
 
 export const HEALTHY = {
-  /** The kernel panics, or its initramfs finds no root. */
+  /** If true, the kernel panics or the initramfs finds no root. */
   panics: false,
   hostname: "n1",
   argument: "console=ttyS1",
@@ -66,16 +71,16 @@ export const HEALTHY = {
   k0sLoops: false,
   hasController: true,
   isReady: true,
-  /** Without one, the API server keeps the Node and its pods as the previous boot left them. */
+  /** Without a kubelet, the API server keeps the Node and its pods as the previous boot left them. */
   hasKubelet: true,
-  /** Without one, the kubelet reports the containers of the previous boot as terminated, and starts none. */
+  /** Without a pod network, the kubelet reports the previous boot's containers as terminated and starts none. */
   hasPodNetwork: true,
   /** How many pods the node has, and how many of them are in CrashLoopBackOff. */
   pods: 2,
   waitingPods: 0,
-  /** A Job's pod is being started. */
+  /** If true, a Job's pod is starting. */
   startsJob: false,
-  /** k0s on a worker reaches the API server through a pod. */
+  /** If true, k0s on a worker reaches the API server through a pod. */
   hasLocalBalancer: false,
   listsPods: true,
 };
@@ -99,8 +104,8 @@ export function nodePrograms(health: () => Health, k0sVersion: () => string): Re
       if (request.argv[1] === "version") return `${k0sVersion()}\n`;
       if (request.argv[1] === "config") return takesConfig ? "" : { exitCode: 1, stderr: "Error: spec.x is gone\n" };
       k0s.exits = Array.from({ length: k0sLoops ? 99 : 0 }, () => ({ afterMs: 2_000, says: "no such flag" }));
-      const answer = await k0s.program(request, fake);
-      return typeof answer === "string" ? answer.replace('"Success":true', `"Success":${isConnected}`) : answer;
+      const output = await k0s.program(request, fake);
+      return typeof output === "string" ? output.replace('"Success":true', `"Success":${isConnected}`) : output;
     },
     ip: ({ argv }) => {
       const { address, hasRoute } = health();
@@ -119,10 +124,10 @@ export interface Boot {
 
 function podsOf(health: Health, boot: Boot): readonly object[] {
   const earlier = new Date(boot.atMs - 3_600_000).toISOString();
-  const stateOf = (at: number): object => {
+  const stateOf = (index: number): object => {
     if (!health.hasKubelet) return { running: { startedAt: earlier } };
     if (!health.hasPodNetwork) return { terminated: { reason: "Unknown", startedAt: earlier } };
-    if (at < health.waitingPods) return { waiting: { reason: "CrashLoopBackOff" } };
+    if (index < health.waitingPods) return { waiting: { reason: "CrashLoopBackOff" } };
     return { running: { startedAt: new Date(boot.atMs).toISOString() } };
   };
   const pod = (name: string, restartPolicy: string, state: object): object => ({
@@ -131,7 +136,7 @@ function podsOf(health: Health, boot: Boot): readonly object[] {
     status: { startTime: earlier, containerStatuses: [{ state, ready: "running" in state }] },
   });
   return [
-    ...Array.from({ length: health.pods }, (_, at) => pod(`web-${at}`, "Always", stateOf(at))),
+    ...Array.from({ length: health.pods }, (_, index) => pod(`web-${index}`, "Always", stateOf(index))),
     ...(health.startsJob ? [pod("report", "Never", { waiting: { reason: "ContainerCreating" } })] : []),
   ];
 }

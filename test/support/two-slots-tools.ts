@@ -1,4 +1,7 @@
-/** The disks and programs of a machine with two slots (two-slots.ts), as far as an upgrade can tell them from real ones. */
+/**
+ * Simulates the disks and programs of a machine with two slots (two-slots.ts), in as much detail as an upgrade can
+ * observe.
+ */
 import { type BootEnv, decodeBootEnv, encodeBootEnv, newBootEnv, otherSlot, type Slot } from "../../boot/bootenv.ts";
 import { decide } from "../../boot/bootstate.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
@@ -12,7 +15,7 @@ import { INSTALLATION } from "./fake-mirror.ts";
 
 export const SLOT_BYTES = 512 * 1024 * 1024;
 
-/** Its manifest, a payload, and a signature's length. */
+/** Builds a fake bundle from a manifest, a payload and a trailing signature length. */
 export const bundleOf = (
   release: Release,
   documentSchema: Manifest["documentSchema"] = {},
@@ -25,9 +28,9 @@ const manifestOf = (text = ""): Manifest | undefined =>
 const refusal = (stderr: string) => ({ exitCode: 1, stderr: `${stderr}\n` });
 
 export class SlotDisks {
-  /** By the name of each disk. */
+  /** The boot environment on each disk's ESP, by disk name. */
   readonly esps: Map<string, BootEnv>;
-  /** What its root holds whole, and the `slot.env` beside its kernel. */
+  /** For each slot: the release in its root, if completely written, and its `slot.env` and kernel. */
   readonly slots: Record<Slot, { root?: Release; env?: string; kernel?: Uint8Array }>;
   booted: Slot = "A";
   readonly #isMirrored: boolean;
@@ -47,7 +50,7 @@ export class SlotDisks {
   #slotOn = (device: string | undefined, kind: "root" | "boot") =>
     (["A", "B"] as const).filter((slot) => this.device(kind, slot) === device).map((slot) => this.slots[slot])[0];
 
-  /** The arrays as the kernel shows them. */
+  /** Returns the sysfs files that describe the arrays. */
   sysfs(): Record<string, string> {
     const files = (this.#isMirrored ? MIRRORED_ROLES : []).flatMap((role) => {
       const number = PARTITIONS.find((each) => each.role === role)?.number;
@@ -60,7 +63,7 @@ export class SlotDisks {
     return Object.fromEntries(files) as Record<string, string>;
   }
 
-  /** A file was made durable. */
+  /** Records that a file was written durably. */
   written(path: string, content: Uint8Array | undefined): void {
     const slot = this.#slotOn(this.#mounts.get(path.replace(/\/slot\.env$/, "")), "boot");
     if (slot !== undefined && content !== undefined) slot.env = Buffer.from(content).toString();
@@ -82,7 +85,10 @@ export class SlotDisks {
     return JSON.stringify({ blockdevices: disks });
   }
 
-  /** RAUC marks the slot bad, writes the devices that its links lead to, and arms nothing. */
+  /**
+   * Simulates `rauc install`, which marks the slot bad, writes to the devices behind the slot's symlinks, and does not
+   * activate it.
+   */
   #install(path: string, fake: FakeHost): ReturnType<FakeProgram> {
     const slot = otherSlot(this.booted);
     for (const [disk, env] of this.esps) {
@@ -108,13 +114,13 @@ export class SlotDisks {
       lsblk: () => this.#lsblk(),
       mkdir: () => "",
       mount: ({ argv }, fake) => {
-        const [device = "", folder = ""] = argv.slice(-2);
-        this.#mounts.set(folder, device);
+        const [device = "", directory = ""] = argv.slice(-2);
+        this.#mounts.set(directory, device);
         const [esp, slotEnv] = [this.esps.get(diskOf(device)), this.#slotOn(device, "boot")?.env];
-        if (argv.includes("vfat") && esp !== undefined) fake.put(`${folder}/corium/env`, encodeBootEnv(esp));
-        else if (slotEnv !== undefined) fake.put(`${folder}/slot.env`, slotEnv);
+        if (argv.includes("vfat") && esp !== undefined) fake.put(`${directory}/corium/env`, encodeBootEnv(esp));
+        else if (slotEnv !== undefined) fake.put(`${directory}/slot.env`, slotEnv);
         const kernel = this.#slotOn(device, "boot")?.kernel;
-        if (kernel !== undefined) fake.put(`${folder}/vmlinuz`, kernel);
+        if (kernel !== undefined) fake.put(`${directory}/vmlinuz`, kernel);
         return "";
       },
       umount: ({ argv }, fake) => {

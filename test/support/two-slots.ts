@@ -1,7 +1,7 @@
 /**
- * A node in service with two slots, in memory. A boot follows GRUB's rules (iso/grub.ts), and then does what the units do: the
- * daemon's recovery, the trial where its flag is, k0s when nothing holds it. Both releases are this code; the files of the older
- * one are made up, as if it had another renderer.
+ * An in-memory bootstrapped node with two slots. A boot follows GRUB's rules (iso/grub.ts) and then does what the units
+ * do: it runs the daemon's recovery, runs the trial if its flag is set, and starts k0s unless it is held. Both releases
+ * run this code; the older one's files are invented, as if it had a different renderer.
  */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { rerender } from "../../apply/rerender/rerender.ts";
@@ -61,14 +61,14 @@ export const NEXT_MINOR = releaseOf("1.1.0", { k0sVersion: "v1.37.0+k0s.0" });
 
 export const DATASTORE = "/var/lib/k0s/db/state.db";
 export const ASKING = { requester: { kind: "local" }, isDryRun: false } as const;
-const MOST_BOOTS = 8;
+const MAX_BOOTS = 8;
 const paths = nodePaths();
 export interface TwoSlotsOptions {
   readonly kind?: keyof typeof DOCUMENTS;
   readonly isMirrored?: boolean;
-  /** Each sleep takes at least so long: a gate then needs fewer looks. */
+  /** The minimum duration of each sleep. Longer sleeps let a health gate finish in fewer polls. */
   readonly leastSleepMs?: number;
-  /** For controls: what no real machine does. */
+  /** Injects a behavior that no real machine has, for control tests. */
   readonly flaw?: "k0s ignores its hold" | "GRUB keeps the trial";
 }
 
@@ -77,14 +77,14 @@ export class TwoSlots {
   readonly state: State;
   readonly disks: SlotDisks;
   readonly database = openDatabase(":memory:");
-  /** What must never happen and did. */
+  /** The invariants that were violated during the test. */
   readonly violations: string[] = [];
-  /** `files`: as `files()` said then. */
+  /** Every start of k0s, with the output of `files()` at that moment. */
   readonly k0sStarts: { readonly release: Release; readonly files: string; readonly atMs: number }[] = [];
-  /** How the node is with this release, so long after its boot. */
+  /** Returns the node's faults for a given release and time since boot. */
   ails: (release: Release, sinceMs: number) => Partial<Health> = () => ({});
   onCall: (() => void) | undefined;
-  /** What is meant when the host dies. */
+  /** Whether an injected crash simulates a power loss or only the death of the process. */
   dies: "power" | "process" = "power";
   freeBytes = 8 * 1024 ** 3;
   backups: BackupPorts | undefined;
@@ -143,7 +143,7 @@ export class TwoSlots {
 
   #health = (): Health => ({ ...HEALTHY, ...this.ails(this.running, this.host.clock.monotonicMs()) });
 
-  /** Brings files and units into line with `ails`. */
+  /** Updates the fake files and units to match `ails`. */
   show(): void {
     const { host } = this;
     const { hostname, argument, nameServer, apiRestarts, isMounted } = this.#health();
@@ -155,7 +155,7 @@ export class TwoSlots {
     Object.assign(host.unitTable.get("var-lib-k0s.mount") ?? {}, { activeState: isMounted ? "active" : "inactive" });
   }
 
-  /** All that is rendered, as one text. */
+  /** Returns all rendered files and the loaded k0s unit as one string. */
   files(): string {
     const all = ["/etc/k0s/", "/etc/systemd/", "/var/lib/k0s/manifests/"].flatMap((below) => this.host.paths(below));
     return JSON.stringify([all.map((path) => [path, this.host.text(path)]), this.#loadedUnit]);
@@ -192,7 +192,7 @@ export class TwoSlots {
 
   service = (): UpgradeService => createUpgradeService(this.ports());
 
-  /** As cctl does it. */
+  /** Uploads and stages a bundle, as cctl does. */
   async stage(bundle: Release | Buffer, consent: StageBody = {}): Promise<Refusal | undefined> {
     const [service, bytes] = [this.service(), Buffer.isBuffer(bundle) ? bundle : bundleOf(bundle)];
     return this.#request(async () => {
@@ -206,17 +206,20 @@ export class TwoSlots {
     });
   }
 
-  /** Ends when the machine restarts no more. Without `backups` it goes without one. */
+  /**
+   * Starts an upgrade or rollback and resolves once the machine stops rebooting. The backup is skipped unless `backups`
+   * is set.
+   */
   start = (verb: "apply" | "rollback" = "apply", body: TrialBody = {}): Promise<Refusal | undefined> =>
     this.#request(() => this.service()[verb]({ ...ASKING, skipBackup: this.backups === undefined, ...body }));
 
   upgrade = async (release: Release, consent: StageBody = { kubernetes: true }): Promise<Refusal | undefined> =>
     (await this.stage(release, consent)) ?? this.start();
 
-  async #request(ask: () => Promise<Started>): Promise<Refusal | undefined> {
+  async #request(send: () => Promise<Started>): Promise<Refusal | undefined> {
     let refusal: Refusal | undefined = { code: "died", message: "no answer" };
     const isAlive = await this.#survives(async () => {
-      const started = await ask();
+      const started = await send();
       if (started.ok) await started.value.ended;
       refusal = started.ok ? undefined : started.error;
     });
@@ -237,9 +240,12 @@ export class TwoSlots {
     }
   }
 
-  /** Until it restarts no more. `chosen`: in the boot menu, for the first of these boots. */
+  /**
+   * Boots repeatedly until the machine stops rebooting. `chosen` is the slot picked in the boot menu for the first
+   * boot.
+   */
   async boot(chosen?: Slot): Promise<void> {
-    for (let boots = 1; boots <= MOST_BOOTS; boots += 1) {
+    for (let boots = 1; boots <= MAX_BOOTS; boots += 1) {
       const slot = this.#grub();
       if (chosen !== undefined && this.env().state[chosen] !== "good" && boots === 1)
         throw new Error("not in the menu");
@@ -272,7 +278,7 @@ export class TwoSlots {
     this.show();
   }
 
-  /** systemd starts it again when it dies, and k0s waits only for the first try. */
+  /** Runs the daemon. systemd restarts it when it dies, and k0s waits only for the first attempt. */
   async #daemon(isOnTrial = false): Promise<void> {
     const start = async (): Promise<void> => {
       this.#owner += 1;
@@ -282,12 +288,12 @@ export class TwoSlots {
       await waiting;
     };
     const first = this.host.calls.length + 1;
-    // Nothing could hold k0s for a daemon that dies at its very first call.
+    // A daemon that dies on its very first call has had no chance to hold k0s, so k0s is not started in that case.
     while (!(await this.#survives(start)) && !this.#isRebooting)
       if (!isOnTrial && this.host.calls.length > first) this.#startK0s();
   }
 
-  /** Its unit restarts the machine when the program fails. */
+  /** Runs the trial. Its unit reboots the machine if the program fails. */
   async #trial(): Promise<void> {
     this.#owner += 1;
     const ended = await this.#survives(() =>

@@ -1,4 +1,6 @@
-/** `cctl ui` in this process, with a store on disk and story nodes: real daemons on machines in memory. */
+/**
+ * Runs `cctl ui` in this process, with an on-disk store and story nodes, which are real daemons on in-memory machines.
+ */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,14 +21,14 @@ export interface Ui {
   readonly origin: string;
   readonly file: string;
   readonly token: () => string;
-  /** All that it has printed. */
+  /** Returns everything that `cctl ui` has printed. */
   readonly said: () => string;
   readonly stop: () => Promise<number>;
 }
 
 export type Site = Awaited<ReturnType<typeof openSite>>;
 
-/** `clock`: cctl's. */
+/** Sets up an operator's home directory to which nodes can be added. `clock` is the clock that cctl uses. */
 export async function openSite(clock: Clock = realClock) {
   const home = mkdtempSync(join(tmpdir(), "corium-ui-"));
   const closers: (() => Promise<unknown>)[] = [];
@@ -50,10 +52,10 @@ export async function openSite(clock: Clock = realClock) {
   return {
     home,
     cctl,
-    /** In service. */
+    /** Adds an enrolled, bootstrapped node. */
     async addNode(name: string, collectors: Partial<Collectors> = {}, text = documentOf(name)): Promise<StoryNode> {
       const node = await startStoryNode(collectors);
-      // Whoever follows it must not make its days fly by.
+      // Use real time, so that a client following the node does not fast-forward its clock by days.
       const own = { ...node.machine.clock };
       node.machine.clock.nowMs = () => Date.now();
       node.machine.clock.sleep = (ms, signal) => own.sleep(ms, signal).then(() => Bun.sleep(Math.min(ms, 100)));
@@ -80,31 +82,31 @@ export async function openSite(clock: Clock = realClock) {
   };
 }
 
-/** From what `cctl ui` has printed. */
-export function servedBy(said: string): Pick<Ui, "origin" | "file" | "token"> {
-  const [, origin, file] = /(http:\S+) .*\n(.*)\n/.exec(said) ?? [];
-  if (origin === undefined || file === undefined) throw new Error(said);
+/** Parses the address and token file from the output of `cctl ui`. */
+export function servedBy(output: string): Pick<Ui, "origin" | "file" | "token"> {
+  const [, origin, file] = /(http:\S+) .*\n(.*)\n/.exec(output) ?? [];
+  if (origin === undefined || file === undefined) throw new Error(output);
   return { origin, file, token: () => /#token=([\w-]+)/.exec(readFileSync(file, "utf8"))?.[1] ?? "" };
 }
 
 export type Session = Awaited<ReturnType<typeof sessionOf>>;
 
-/** Does what the page does, without a browser. */
+/** Opens a session as the web page does, without a browser. */
 export async function sessionOf({ origin, token }: Pick<Ui, "origin" | "token">) {
-  const entered = await fetch(`${origin}/session`, { method: "POST", headers: { origin }, body: `"${token()}"` });
-  const cookie = entered.headers.get("set-cookie")?.split(";")[0] ?? "";
-  const headers = { origin, cookie, [KEY_HEADER]: (await entered.json()) as string };
+  const login = await fetch(`${origin}/session`, { method: "POST", headers: { origin }, body: `"${token()}"` });
+  const cookie = login.headers.get("set-cookie")?.split(";")[0] ?? "";
+  const headers = { origin, cookie, [KEY_HEADER]: (await login.json()) as string };
   const post = (path: string, body: unknown): Promise<Response> =>
     fetch(origin + path, { method: "POST", headers, body: JSON.stringify(body) });
-  /** Throws what is refused. */
-  async function call<Name extends keyof Calls>(name: Name, asks: Calls[Name]["asks"]): Promise<Calls[Name]["gets"]> {
-    const response = await post(`/call/${name}`, asks);
+  /** Makes a UI call, and throws if it is refused. */
+  async function call<Name extends keyof Calls>(name: Name, input: Calls[Name]["asks"]): Promise<Calls[Name]["gets"]> {
+    const response = await post(`/call/${name}`, input);
     const value: unknown = await response.json();
     if (!response.ok) throw new Error(`${response.status}: ${(value as Problem).problem}`);
     return value as Calls[Name]["gets"];
   }
   const overview = () => call("overview", { isUrgent: false });
-  /** Once it is as wanted; default: once the node was heard of. */
+  /** Waits until the node's row satisfies `isWanted`. By default, it waits until the node has been polled. */
   const row = (name: string, isWanted = (found: NodeRow): boolean => found.looks > 0): Promise<NodeRow> =>
     until(
       `the row of ${name}`,
