@@ -1,10 +1,13 @@
-/** Before bootstrap a document that was let in becomes source 1, and bootstrap is set going with it. */
+/** Handles a document that arrives before the first boot. */
 import { type SecretChange, storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../state/model.ts";
 import { problem, type Problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
-/** The refusal; undefined when it is accepted. */
+/**
+ * Writes the document where bootstrap looks first, and starts bootstrap. Returns the error response, or undefined on
+ * success.
+ */
 export async function acceptDocument(
   services: ApiServices,
   text: string,
@@ -26,9 +29,9 @@ export async function acceptDocument(
   const written = await host.files.write(paths.config, text, { mode: 0o600 });
   if (!written.ok) return problem(503, sentence(written.error), { reason: "not-written" });
   state.documents.add({ text, atMs: host.clock.nowMs(), requester, origin });
-  const poked = await bootstrap.poke();
-  if (poked.ok) return undefined;
-  return problem(503, `the document is written, but bootstrap could not be started: ${sentence(poked.error)}`, {
+  const started = await bootstrap.poke();
+  if (started.ok) return undefined;
+  return problem(503, `the document is written, but bootstrap could not be started: ${sentence(started.error)}`, {
     reason: "bootstrap",
   });
 }

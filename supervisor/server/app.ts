@@ -19,71 +19,75 @@ import { greeting } from "./routes/former.ts";
 import { isOpenOnOtherBoard } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 
-/** They have checks of their own in the place of a role. */
-const OPEN_ROUTES = [
+/** These routes need no role, because each authenticates the request itself. */
+const ROUTES_WITHOUT_ROLE = [
   { method: "POST", path: ENROLL_PATH, role: "none", run: enroll },
   { method: "POST", path: GREETING_PATH, role: "none", run: greeting },
 ] as const;
 
-/** `handle` never rejects. */
+/** Creates the API's request handler. `handle` never rejects. */
 export function createApi(services: ApiServices): { readonly handle: Handle } {
-  const findRoute = routeFinder([...ALL_ROUTES, ...OPEN_ROUTES]);
+  const findRoute = routeFinder([...ALL_ROUTES, ...ROUTES_WITHOUT_ROLE]);
 
-  function answer(asked: Asked, wire: Wire): Outgoing | Promise<Outgoing> {
-    // Its body says who sends it.
-    const isGreeting = asked.method === "POST" && asked.path === GREETING_PATH;
-    const found = (isGreeting ? undefined : refuseCaller(wire.caller, services, asked)) ?? findRoute(asked);
+  function dispatch(request: Asked, context: Wire): Outgoing | Promise<Outgoing> {
+    // A peer announcement is authenticated by its body, not by a client certificate.
+    const isGreeting = request.method === "POST" && request.path === GREETING_PATH;
+    const found = (isGreeting ? undefined : refuseCaller(context.caller, services, request)) ?? findRoute(request);
     if (found instanceof Problem) return found;
     const { route, params } = found;
     if (route.role === "none") {
-      const dryRun = checkDryRun(route, asked.query);
-      return dryRun.ok ? route.run(services, asked, wire) : dryRun.error;
+      const dryRun = checkDryRun(route, request.query);
+      return dryRun.ok ? route.run(services, request, context) : dryRun.error;
     }
     return route.role === "sender"
-      ? runForSender(services, route, asked, wire, params)
-      : runRoute(services, route, asked, wire, params);
+      ? runSenderRoute(services, route, request, context, params)
+      : runRoute(services, route, request, context, params);
   }
 
   return {
-    async handle(asked, wire) {
-      let outgoing: Outgoing;
+    async handle(request, context) {
+      let response: Outgoing;
       try {
-        outgoing = await answer(asked, wire);
+        response = await dispatch(request, context);
       } catch (thrown) {
-        outgoing = failed(thrown);
+        response = exceptionResponse(thrown);
       }
-      // Also after a refusal or a failure: something may have been done before it.
-      if (asked.method !== "GET" && asked.method !== "HEAD") services.status.outdate();
-      const { status, headers, body } = outgoing;
+      // A refused or failed request may still have changed something, so the cached status is dropped for those too.
+      if (request.method !== "GET" && request.method !== "HEAD") services.status.outdate();
+      const { status, headers, body } = response;
       return { status, headers: { "corium-version": services.version, ...headers }, body };
     },
   };
 }
 
-const saysOf = ({ code }: { readonly code: string }): string =>
+const describeDatabaseError = ({ code }: { readonly code: string }): string =>
   code === "SQLITE_FULL"
     ? "the disk that holds the state is full, so that nothing can be recorded (SQLITE_FULL): make room in /var/lib/corium"
     : `the state database can't be used (${code})`;
 
-/** The answer when the audit can't be written: the caller must still learn whether the request was carried out. */
-function unaudited(answer: Outgoing, isDryRun: boolean, thrown: unknown): Problem {
+/** Builds the response for a failed audit write. The caller must still learn whether the request was executed. */
+function auditFailureResponse(response: Outgoing, isDryRun: boolean, thrown: unknown): Problem {
   if (!isSqliteError(thrown)) throw thrown;
-  const { error, operation } = answer instanceof Problem ? answer.said : {};
-  const what = error ?? (isDryRun ? "nothing was changed" : "what was asked for was done");
-  return problem(503, `${what}; it is not in the audit: ${saysOf(thrown)}; Kubernetes keeps running`, {
-    reason: "state",
-    ...(operation === undefined ? {} : { operation }),
-  });
+  const { error, operation } = response instanceof Problem ? response.said : {};
+  const summary = error ?? (isDryRun ? "nothing was changed" : "what was asked for was done");
+  return problem(
+    503,
+    `${summary}; it is not in the audit: ${describeDatabaseError(thrown)}; Kubernetes keeps running`,
+    {
+      reason: "state",
+      ...(operation === undefined ? {} : { operation }),
+    },
+  );
 }
 
-function failed(thrown: unknown): Problem {
+function exceptionResponse(thrown: unknown): Problem {
   if (isSqliteError(thrown)) {
-    return problem(503, `${saysOf(thrown)}; Kubernetes keeps running`, { reason: "state" });
+    return problem(503, `${describeDatabaseError(thrown)}; Kubernetes keeps running`, { reason: "state" });
   }
   return unexpected(thrown);
 }
 
-/** Before the route is even looked for: strangers learn nothing of what there is. */
+/** Checks the caller before routing, so that an unauthenticated client cannot find out which routes exist. */
 function refuseCaller(caller: Caller, services: ApiServices, { method, path }: Asked): Problem | undefined {
   switch (caller.kind) {
     case "local":
@@ -103,7 +107,7 @@ function refuseCaller(caller: Caller, services: ApiServices, { method, path }: A
     case "undecided":
       return problem(503, sentence(caller.error), { reason: caller.error.code });
     case "refused":
-      // Enrolling a claimed node is told apart, so that nobody looks for a mistake in his code.
+      // Enrolling a claimed node has its own error, so that the user does not look for a typo in the claim code.
       if (path === ENROLL_PATH) return CLAIMED;
       return problem(401, sentence(caller.error), { reason: caller.error.code });
     case "no-role":
@@ -115,8 +119,8 @@ function refuseCaller(caller: Caller, services: ApiServices, { method, path }: A
   }
 }
 
-/** What the node can't do now, for anybody. */
-function refuseUnfit(services: ApiServices, route: Route | SenderRoute): Problem | undefined {
+/** Refuses a route that the node cannot serve at the moment, whoever calls. */
+function refuseIfUnavailable(services: ApiServices, route: Route | SenderRoute): Problem | undefined {
   if (services.stateProblem !== undefined && route.needsNoState !== true) {
     return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
   }
@@ -126,42 +130,48 @@ function refuseUnfit(services: ApiServices, route: Route | SenderRoute): Problem
   return undefined;
 }
 
-/** Not in the audit, with which another node could fill the state partition. */
-async function runForSender(
+/**
+ * Runs a route for a node that sends backups. These requests are not audited, or that node could fill the state
+ * partition.
+ */
+async function runSenderRoute(
   services: ApiServices,
   route: SenderRoute,
   { header, query }: Asked,
-  wire: Wire,
+  context: Wire,
   params: Readonly<Record<string, string>>,
 ): Promise<Outgoing> {
-  if (wire.caller.kind !== "sender") {
+  if (context.caller.kind !== "sender") {
     return problem(403, "this is for nodes that send their backups; operators have /v1/backup", { reason: "role" });
   }
   const dryRun = checkDryRun(route, query);
   if (!dryRun.ok) return dryRun.error;
-  const refusal = refuseUnfit(services, route) ?? (await refuseDryRunInBody(route, wire));
-  return refusal ?? route.run({ services, params, header, wire, sender: wire.caller.name });
+  const refusal = refuseIfUnavailable(services, route) ?? (await refuseDryRunInBody(route, context));
+  return refusal ?? route.run({ services, params, header, wire: context, sender: context.caller.name });
 }
 
-/** Above every real path. Who may only look is refused, but chooses the path, and each refusal takes room on the state disk. */
-const AUDITED_PATH = 200;
+/**
+ * This is longer than every real path. A read-only client chooses the path of its refused requests, and each takes
+ * space on the state disk.
+ */
+const MAX_AUDITED_PATH_LENGTH = 200;
 
 async function runRoute(
   services: ApiServices,
   route: Route,
-  asked: Asked,
-  wire: Wire,
+  request: Asked,
+  context: Wire,
   params: Readonly<Record<string, string>>,
 ): Promise<Outgoing> {
-  const { caller } = wire;
+  const { caller } = context;
   if (caller.kind !== "local" && caller.kind !== "operator") {
     return problem(401, "not authorised", { reason: "no-certificate" });
   }
-  if (caller.kind === "operator" && caller.isOfNewCa === true) await services.apply.greet(wire.connection);
-  const { path, query, header } = asked;
+  if (caller.kind === "operator" && caller.isOfNewCa === true) await services.apply.greet(context.connection);
+  const { path, query, header } = request;
   const isChange = route.method !== "GET";
-  let noted = "done";
-  const answer = async (): Promise<Outgoing> => {
+  let auditOutcome = "done";
+  const respond = async (): Promise<Outgoing> => {
     if (!includesRole(caller.role, route.role)) {
       return problem(403, `this needs the role ${route.role}, and the certificate has ${caller.role}`, {
         reason: "role",
@@ -169,11 +179,11 @@ async function runRoute(
     }
     const dryRun = checkDryRun(route, query);
     if (!dryRun.ok) return dryRun.error;
-    const refusal = refuseUnfit(services, route) ?? (await refuseDryRunInBody(route, wire));
+    const refusal = refuseIfUnavailable(services, route) ?? (await refuseDryRunInBody(route, context));
     if (refusal !== undefined) return refusal;
     let body: unknown;
     if (route.body !== undefined) {
-      const read = await readJsonBody(asked, wire, route.body.limitBytes);
+      const read = await readJsonBody(request, context, route.body.limitBytes);
       if (!read.ok) return read.error;
       const checked = checkBody(route.body.schema, read.value);
       if (!checked.ok) return checked.error;
@@ -188,30 +198,30 @@ async function runRoute(
       body,
       requester: caller.requester,
       role: caller.role,
-      wire,
-      note: (outcome) => void (noted = outcome),
+      wire: context,
+      note: (outcome) => void (auditOutcome = outcome),
       isStillAllowed: () => {
-        const now = wire.recheck();
-        return (now.kind === "local" || now.kind === "operator") && includesRole(now.role, route.role);
+        const current = context.recheck();
+        return (current.kind === "local" || current.kind === "operator") && includesRole(current.role, route.role);
       },
     });
   };
-  const response = await answer();
+  const response = await respond();
   if (!isChange) return route.hasEtag === true ? unlessHeld(header, response) : response;
   if (services.stateProblem === undefined) {
     const requested = readDryRun(query);
     const isDryRun = requested.ok && requested.value;
-    const outcome = response instanceof Problem ? (response.said.reason ?? "refused") : noted;
+    const outcome = response instanceof Problem ? (response.said.reason ?? "refused") : auditOutcome;
     try {
       services.state.audit.add({
         atMs: services.host.clock.nowMs(),
         requester: caller.requester,
-        route: `${route.method} ${path.slice(0, AUDITED_PATH)}${isDryRun ? "?dryRun" : ""}`,
+        route: `${route.method} ${path.slice(0, MAX_AUDITED_PATH_LENGTH)}${isDryRun ? "?dryRun" : ""}`,
         status: response.status,
         outcome,
       });
     } catch (thrown) {
-      return unaudited(response, isDryRun, thrown);
+      return auditFailureResponse(response, isDryRun, thrown);
     }
   }
   return response;

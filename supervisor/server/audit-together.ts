@@ -1,15 +1,15 @@
-/** Rows of the audit that come at the same moment share one wait for the disk. */
+/** Audit rows that arrive together are written in one transaction, so they share one disk sync. */
 import type { AuditRecord } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 
-type Row = Omit<AuditRecord, "seq">;
+type AuditRow = Omit<AuditRecord, "seq">;
 
-const batches = new WeakMap<State, { readonly rows: Row[]; readonly written: Promise<void> }>();
+const batches = new WeakMap<State, { readonly rows: AuditRow[]; readonly written: Promise<void> }>();
 
-/** Resolves when the row is durable; rejects as `audit.add` throws. */
-export function auditTogether(state: State, row: Row): Promise<void> {
+/** Resolves when the row is durable, and rejects with whatever `audit.add` throws. */
+export function auditTogether(state: State, row: AuditRow): Promise<void> {
   const batch = batches.getOrInsertComputed(state, () => {
-    const rows: Row[] = [];
+    const rows: AuditRow[] = [];
     const written = new Promise((resolve) => setImmediate(resolve)).then(() => {
       batches.delete(state);
       return state.transaction(() => rows.forEach((each) => state.audit.add(each)));

@@ -1,39 +1,45 @@
-/** The answer to what the parser of HTTP refuses. There is no request yet, so it is written to the socket as it is. */
+/**
+ * Builds the response to a request that the HTTP parser rejected. There is no request object yet, so it is written to
+ * the socket as raw text.
+ */
 import type { ErrorBody } from "../../api/wire.ts";
 import { version } from "../../lib/core/version.ts";
 
 export interface ParserError {
   readonly code?: string;
-  /** What came last: the whole head, or its end. */
+  /** The last packet received, which holds the whole request head or its end. */
   readonly rawPacket?: Buffer;
 }
 
 const REQUEST_LINE = /^[A-Z]+ \/| HTTP\/1\.[01]\r?$/;
 
-/** The parser has one bound for the whole head, and does not say which part went beyond it. */
-function isOfTarget(packet = ""): boolean {
+/** The parser has one size limit for the whole head and does not report which part exceeded it. */
+function isRequestLineTooLong(packet = ""): boolean {
   const longest = packet.split("\n").reduce((a, b) => (b.length > a.length ? b : a));
   return longest.length > packet.length / 2 && REQUEST_LINE.test(longest);
 }
 
-function judge({ code, rawPacket }: ParserError, headBytes: number): readonly [status: string, ErrorBody] {
+function classifyParserError(
+  { code, rawPacket }: ParserError,
+  headBytes: number,
+): readonly [status: string, ErrorBody] {
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") {
     return ["408 Request Timeout", { error: "the request did not arrive in time; send it again" }];
   }
   if (code !== "HPE_HEADER_OVERFLOW") {
     return ["400 Bad Request", { error: "this request line, a header or a chunk can't be read", reason: "not-http" }];
   }
-  const bound = `a request line and its headers may have ${headBytes} bytes together`;
-  return isOfTarget(rawPacket?.toString("latin1"))
-    ? ["414 URI Too Long", { error: `the path and its query are too long: ${bound}`, reason: "uri-too-long" }]
+  const limit = `a request line and its headers may have ${headBytes} bytes together`;
+  return isRequestLineTooLong(rawPacket?.toString("latin1"))
+    ? ["414 URI Too Long", { error: `the path and its query are too long: ${limit}`, reason: "uri-too-long" }]
     : [
         "431 Request Header Fields Too Large",
-        { error: `${bound}; send fewer or shorter ones`, reason: "head-too-large" },
+        { error: `${limit}; send fewer or shorter ones`, reason: "head-too-large" },
       ];
 }
 
 export function refuseHead(error: ParserError, headBytes: number): string {
-  const [status, body] = judge(error, headBytes);
+  const [status, body] = classifyParserError(error, headBytes);
   const text = `${JSON.stringify(body)}\n`;
   const head = [
     `HTTP/1.1 ${status}`,

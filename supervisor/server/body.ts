@@ -7,17 +7,17 @@ import type { Asked } from "./asked.ts";
 import type { BodyProblem, Wire } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
 
-/** Reads and checks a JSON body; the error is the answer. */
+/** Reads and parses a JSON body. On failure the error is the response to send. */
 export async function readJsonBody(
   { header }: Asked,
-  wire: Wire,
+  context: Wire,
   limitBytes: number,
 ): Promise<Result<unknown, Problem>> {
   const type = header("content-type")?.split(";")[0]?.trim().toLowerCase();
   if (type !== "application/json") {
     return err(problem(415, "send the body as application/json", { reason: "content-type" }));
   }
-  const text = await wire.readBody(limitBytes);
+  const text = await context.readBody(limitBytes);
   if (!text.ok) return err(bodyRefusal(text.error, limitBytes));
   try {
     return ok(JSON.parse(text.value));
@@ -26,25 +26,28 @@ export async function readJsonBody(
   }
 }
 
-/** What is collected before it is written. */
+/** This many bytes are collected before each write. */
 const BATCH_BYTES = 4 * 1024 * 1024;
 
-/** Streams a body that belongs at `offset` of a file. `take` may refuse, which ends it. Returns how far the file has come. */
+/**
+ * Streams a body that belongs at `offset` in a file, and returns the offset reached. `write` ends the upload by
+ * returning an error response.
+ */
 export async function readInBatches(
-  wire: Wire,
+  context: Wire,
   { offset, limitBytes }: { readonly offset: number; readonly limitBytes: number },
-  take: (offset: number, bytes: Uint8Array) => Promise<Problem | undefined>,
+  write: (offset: number, bytes: Uint8Array) => Promise<Problem | undefined>,
 ): Promise<Result<number, Problem>> {
-  let reached = offset;
+  let endOffset = offset;
   let batch: Uint8Array[] = [];
   let batchBytes = 0;
   let refusal: Problem | undefined;
   const flush = (): Promise<Problem | undefined> => {
     const bytes = Buffer.concat(batch);
-    [batch, batchBytes, reached] = [[], 0, reached + bytes.length];
-    return take(reached - bytes.length, bytes);
+    [batch, batchBytes, endOffset] = [[], 0, endOffset + bytes.length];
+    return write(endOffset - bytes.length, bytes);
   };
-  const read = await wire.readBytes(limitBytes, async (bytes) => {
+  const read = await context.readBytes(limitBytes, async (bytes) => {
     batch.push(bytes);
     batchBytes += bytes.length;
     if (batchBytes >= BATCH_BYTES) refusal = await flush();
@@ -52,11 +55,11 @@ export async function readInBatches(
   });
   if (!read.ok) return err(bodyRefusal(read.error, limitBytes));
   refusal ??= await flush();
-  return refusal === undefined ? ok(reached) : err(refusal);
+  return refusal === undefined ? ok(endOffset) : err(refusal);
 }
 
-export function bodyRefusal(what: BodyProblem, limitBytes: number): Problem {
-  switch (what) {
+export function bodyRefusal(reason: BodyProblem, limitBytes: number): Problem {
+  switch (reason) {
     case "too-large":
       return problem(413, `the body is larger than the ${limitBytes} bytes that this route takes`);
     case "timeout":
@@ -73,7 +76,7 @@ export function checkBody(schema: ZodType, value: unknown): Result<unknown, Prob
     severity: "error",
     code: issue.code,
     path: issue.path.map(String).join("."),
-    // zod's sentences start upper case and never repeat the value.
+    // Zod's messages start with a capital letter and never contain the value.
     message: issue.message.charAt(0).toLowerCase() + issue.message.slice(1),
   }));
   return err(problem(400, "the body is not what this route takes; see problems", { reason: "invalid-body", problems }));

@@ -1,27 +1,27 @@
-/** What a new CA's admin has to sign: the node's word, fresh, and good for one try. */
+/** Issues the nonce that the admin of a new operator CA must sign. A nonce is valid for one attempt. */
 import type { Host } from "../../lib/core/ports.ts";
 
-const GOOD_FOR_MS = 10 * 60_000;
-const BYTES = 32;
+const NONCE_LIFETIME_MS = 10 * 60_000;
+const NONCE_BYTES = 32;
 
 export interface CaChallenge {
-  /** Another one; the one before is worth nothing any more. */
+  /** Issues a new nonce and invalidates the previous one. */
   give(): string;
-  /** The one that was given last, once; undefined when it is used up or too old. */
+  /** Consumes the latest nonce. Returns undefined if it was already used or has expired. */
   take(): string | undefined;
 }
 
 export function caChallenge({ clock, random }: Pick<Host, "clock" | "random">): CaChallenge {
-  let given: { readonly nonce: string; readonly untilMs: number } | undefined;
+  let issued: { readonly nonce: string; readonly untilMs: number } | undefined;
   return {
     give() {
-      const nonce = Buffer.from(random.bytes(BYTES)).toString("base64url");
-      given = { nonce, untilMs: clock.monotonicMs() + GOOD_FOR_MS };
+      const nonce = Buffer.from(random.bytes(NONCE_BYTES)).toString("base64url");
+      issued = { nonce, untilMs: clock.monotonicMs() + NONCE_LIFETIME_MS };
       return nonce;
     },
     take() {
-      const last = given;
-      given = undefined;
+      const last = issued;
+      issued = undefined;
       return last !== undefined && clock.monotonicMs() < last.untilMs ? last.nonce : undefined;
     },
   };

@@ -1,4 +1,4 @@
-/** Who is calling: decided anew for every request, from the certificate of the connection and what is pinned now. */
+/** Identifies the caller of each request from the connection's certificate and the CA that is pinned at that moment. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { last } from "../../lib/core/last.ts";
@@ -17,24 +17,24 @@ import { isSqliteError } from "../../state/sqlite.ts";
 import { documentReader } from "../node/known-document.ts";
 
 export type Caller =
-  /** The Unix socket: root. */
+  /** The caller is root, on the Unix socket. */
   | { readonly kind: "local"; readonly role: OperatorRole; readonly requester: Requester }
   | {
       readonly kind: "operator";
       readonly role: OperatorRole;
       readonly requester: Requester;
-      /** The certificate is of the CA that waits to take the place of the pinned one. */
+      /** The certificate was issued by the CA that is waiting to replace the pinned one. */
       readonly isOfNewCa?: true;
     }
-  /** Another node that the running document keeps backups for, by its name there. */
+  /** The caller is a node that may store backups here. `name` is its name in the running document. */
   | { readonly kind: "sender"; readonly name: string }
-  /** A good certificate whose subject names no role. */
+  /** The certificate is valid, but its subject names no role. */
   | { readonly kind: "no-role"; readonly name: string; readonly fingerprint: string }
-  /** Claimed node, bad or no certificate. */
+  /** The node is claimed, and the certificate is missing or invalid. */
   | { readonly kind: "refused"; readonly error: AppError }
-  /** Nobody's node: certificates mean nothing yet. */
+  /** The node is not claimed yet, so certificates cannot be checked. */
   | { readonly kind: "unclaimed" }
-  /** Whose node it is can't be read: nobody is let in on a guess. */
+  /** The claim cannot be read, so every caller is refused. */
   | { readonly kind: "undecided"; readonly error: AppError };
 
 export const localCaller = (kind: "local" | "console"): Caller => ({
@@ -43,28 +43,33 @@ export const localCaller = (kind: "local" | "console"): Caller => ({
   requester: { kind },
 });
 
-/** What a connection showed; the verdict on its signature is kept with the CAs that it was given by. */
+/**
+ * The client certificate of a connection. The result of its signature check is cached here, with the CAs it was checked
+ * against.
+ */
 export interface Credentials {
   readonly certificate?: Uint8Array;
   readonly address: string;
-  verdict?: Verdict;
+  verdict?: SignatureCheck;
 }
 
-interface Verdict {
-  readonly of: Obeyed;
-  /** The CA that issued the certificate; the pinned one where none did. */
+interface SignatureCheck {
+  readonly of: TrustedCas;
+  /** The CA that issued the certificate, or the pinned CA if neither did. */
   readonly authority: Authority;
   readonly identity: Result<ClientIdentity, AppError>;
 }
 
-/** While a new CA waits to be confirmed, both are obeyed. */
-interface Obeyed {
+/** While a new CA awaits confirmation, both CAs are trusted. */
+interface TrustedCas {
   readonly pinned: Authority;
   readonly incoming?: Authority;
 }
 
-/** What was read of the database; each request asks it whether anybody has written since. */
-interface Records {
+/**
+ * Values cached from the database. Each request checks the database's revision to see whether they are still current.
+ */
+interface ClaimRecords {
   readonly operatorCA: string | undefined;
   readonly floorMs: number;
   readonly revoked: WeakMap<ClientIdentity, boolean>;
@@ -72,48 +77,51 @@ interface Records {
 
 export type Door = (credentials: Credentials) => Caller;
 
-/** `newCa`: PEM of the one that waits to be confirmed. */
+/**
+ * Creates the function that identifies the caller of a request. `newCa` returns the PEM of a CA that awaits
+ * confirmation.
+ */
 export function createDoor(state: State, clock: Clock, newCa: () => string | undefined = () => undefined): Door {
-  let obeyed: Obeyed | undefined;
-  const casOf = (pem: string): Obeyed => {
+  let trusted: TrustedCas | undefined;
+  const trustedCasFor = (pem: string): TrustedCas => {
     const incoming = newCa();
-    if (obeyed?.pinned.pem !== pem || obeyed.incoming?.pem !== incoming) {
-      const pinned = read(pem);
-      obeyed = incoming === undefined ? { pinned } : { pinned, incoming: read(incoming) };
+    if (trusted?.pinned.pem !== pem || trusted.incoming?.pem !== incoming) {
+      const pinned = parseTrustedCa(pem);
+      trusted = incoming === undefined ? { pinned } : { pinned, incoming: parseTrustedCa(incoming) };
     }
-    return obeyed;
+    return trusted;
   };
-  const lastRecords = last<Records>();
-  const readRecords = (): Records => ({
+  const lastRecords = last<ClaimRecords>();
+  const readRecords = (): ClaimRecords => ({
     operatorCA: state.claim.get()?.operatorCA,
     floorMs: state.meta.timeFloorMs(),
     revoked: new WeakMap(),
   });
 
-  const known = documentReader(state);
-  const senderOf = ({ certificate }: Credentials): Caller | undefined => {
+  const readDocument = documentReader(state);
+  const identifySender = ({ certificate }: Credentials): Caller | undefined => {
     if (certificate === undefined || state.baseline.get() === undefined) return undefined;
-    const shown = fingerprintOfDer(certificate);
-    const sender = known()?.document.backupStore?.senders.find(({ fingerprint }) => fingerprint === shown);
+    const presented = fingerprintOfDer(certificate);
+    const sender = readDocument()?.document.backupStore?.senders.find(({ fingerprint }) => fingerprint === presented);
     return sender && { kind: "sender", name: sender.name };
   };
 
-  const decide = (credentials: Credentials): Caller => {
+  const authenticate = (credentials: Credentials): Caller => {
     const { operatorCA, floorMs, revoked } = lastRecords(state.revision(), readRecords);
     if (operatorCA === undefined) return { kind: "unclaimed" };
-    const cas = casOf(operatorCA);
-    const verdict = verdictOn(credentials, cas);
+    const cas = trustedCasFor(operatorCA);
+    const verdict = checkSignature(credentials, cas);
     if (!verdict.ok) return { kind: "refused", error: verdict.error };
     const { authority, identity } = verdict.value;
-    if (!identity.ok) return senderOf(credentials) ?? { kind: "refused", error: identity.error };
-    const standing = checkStanding(identity.value, authority, {
+    if (!identity.ok) return identifySender(credentials) ?? { kind: "refused", error: identity.error };
+    const validity = checkStanding(identity.value, authority, {
       nowMs: Math.max(clock.nowMs(), floorMs),
       isRevoked(issuer, serial) {
         if (!revoked.has(identity.value)) revoked.set(identity.value, state.claim.isRevoked(issuer, serial));
         return revoked.get(identity.value) !== false;
       },
     });
-    if (!standing.ok) return { kind: "refused", error: standing.error };
+    if (!validity.ok) return { kind: "refused", error: validity.error };
     const { name, role, fingerprint } = identity.value;
     if (role === undefined) return { kind: "no-role", name, fingerprint };
     return {
@@ -125,9 +133,9 @@ export function createDoor(state: State, clock: Clock, newCa: () => string | und
   };
   return (credentials) => {
     try {
-      return decide(credentials);
+      return authenticate(credentials);
     } catch (thrown) {
-      if (thrown instanceof UnreadableAuthority) return { kind: "undecided", error: thrown.reason };
+      if (thrown instanceof UnreadableCaError) return { kind: "undecided", error: thrown.reason };
       if (!isSqliteError(thrown)) throw thrown;
       const message = `the state database can't be read (${thrown.code}); Kubernetes keeps running`;
       return { kind: "undecided", error: appError("state", message) };
@@ -135,14 +143,17 @@ export function createDoor(state: State, clock: Clock, newCa: () => string | und
   };
 }
 
-function read(pem: string): Authority {
+function parseTrustedCa(pem: string): Authority {
   const parsed = parseAuthority(pem);
-  if (!parsed.ok) throw new UnreadableAuthority(parsed.error);
+  if (!parsed.ok) throw new UnreadableCaError(parsed.error);
   return parsed.value;
 }
 
-/** The recorded CA, valid when it was recorded, can't be read now: nobody is let in. */
-class UnreadableAuthority extends Error {
+/**
+ * Thrown when the pinned CA, which was valid when it was recorded, can no longer be parsed. Every caller is then
+ * refused.
+ */
+class UnreadableCaError extends Error {
   readonly reason: AppError;
 
   constructor(cause: AppError) {
@@ -151,8 +162,8 @@ class UnreadableAuthority extends Error {
   }
 }
 
-/** The new CA first: one that keeps its key issues what both of them have issued. */
-function verdictOn(credentials: Credentials, of: Obeyed): Result<Verdict, AppError> {
+/** Tries the new CA first, because a renewed CA that keeps its key also verifies the old CA's certificates. */
+function checkSignature(credentials: Credentials, of: TrustedCas): Result<SignatureCheck, AppError> {
   const { certificate, verdict } = credentials;
   if (certificate === undefined) {
     return err(
@@ -161,10 +172,10 @@ function verdictOn(credentials: Credentials, of: Obeyed): Result<Verdict, AppErr
   }
   if (verdict?.of === of) return ok(verdict);
   const byNew = of.incoming === undefined ? undefined : readClient(certificate, of.incoming);
-  const given: Verdict =
+  const result: SignatureCheck =
     of.incoming !== undefined && byNew?.ok === true
       ? { of, authority: of.incoming, identity: byNew }
       : { of, authority: of.pinned, identity: readClient(certificate, of.pinned) };
-  credentials.verdict = given;
-  return ok(given);
+  credentials.verdict = result;
+  return ok(result);
 }

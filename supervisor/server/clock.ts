@@ -1,4 +1,4 @@
-/** The node's time, when no time server gives it: from whoever claims the node, and from whoever sets it. */
+/** Sets the node's clock when no NTP server does: from the client that claims the node, or on request. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -7,54 +7,65 @@ import { setClock } from "../../provision/machine/set-clock.ts";
 import { isClockSynced, readImageTime } from "../../provision/first-boot/gather.ts";
 import type { ApiServices } from "./services.ts";
 
-/** The time on the claimer's clock, ISO 8601; an older node does not read it, and an older cctl does not send it. */
+/**
+ * This header carries the enrolling client's time in ISO 8601. Older nodes ignore it, and older versions of cctl do not
+ * send it.
+ */
 export const TIME_HEADER = "corium-time";
 
-/** A difference that is not worth a jump of the clock. */
-const NEAR_MS = 60_000;
+/** A smaller difference is not worth stepping the clock. */
+const MIN_CLOCK_STEP_MS = 60_000;
 
-type Parts = Pick<ApiServices, "host" | "state">;
+type ClockServices = Pick<ApiServices, "host" | "state">;
 
 export const minuteOf = (ms: number): string => new Date(ms).toISOString().replace(/:\d\d\.\d+Z$/, "Z");
 
-/** Nothing before that is believed, whoever says it. */
-export async function checkTime({ host }: Pick<Parts, "host">, toMs: number): Promise<Result<void, AppError>> {
+/** The current time cannot be earlier than the time at which the running image was built. */
+export async function checkTime({ host }: Pick<ClockServices, "host">, toMs: number): Promise<Result<void, AppError>> {
   const imageMs = await readImageTime(host);
   if (toMs >= imageMs) return ok(undefined);
   return fail("too-early", `it is later than ${minuteOf(toMs)}: this image was built at ${minuteOf(imageMs)}`);
 }
 
-/** Also where a later one was confirmed before: by it certificates have ended that are valid. */
-export function believe({ state }: Pick<Parts, "state">, atMs: number, by: string): void {
+/**
+ * Records the time as confirmed, even if a later time was confirmed before. A wrong later time would make valid
+ * certificates look expired.
+ */
+export function believe({ state }: Pick<ClockServices, "state">, atMs: number, source: string): void {
   const before = state.meta.timeFloorMs();
   state.meta.set("time-floor-ms", String(Math.floor(atMs)));
   if (before <= atMs) return;
-  const message = `${minuteOf(atMs)} is the time, says ${by}, and not ${minuteOf(before)}, which this node had confirmed`;
+  const message = `${minuteOf(atMs)} is the time, says ${source}, and not ${minuteOf(before)}, which this node had confirmed`;
   state.events.add({ atMs, kind: "clock-set", severity: "warning", message });
 }
 
-export async function takeTime({ host, state }: Parts, toMs: number, by: string): Promise<Result<void, AppError>> {
-  const wasMs = host.clock.nowMs();
+export async function takeTime(
+  { host, state }: ClockServices,
+  toMs: number,
+  source: string,
+): Promise<Result<void, AppError>> {
+  const previousMs = host.clock.nowMs();
   const set = await setClock(host, toMs);
   if (!set.ok) return set;
   const atMs = host.clock.nowMs();
-  believe({ state }, atMs, by);
-  const message = `the clock said ${minuteOf(wasMs)} and was set to ${minuteOf(atMs)} by ${by}`;
+  believe({ state }, atMs, source);
+  const message = `the clock said ${minuteOf(previousMs)} and was set to ${minuteOf(atMs)} by ${source}`;
   state.events.add({ atMs, kind: "clock-set", severity: "info", message });
   return ok(undefined);
 }
 
 /**
- * A machine without battery and time server knows no better than the one who claims it. A clock that a time server keeps
- * stays. What goes wrong is an event: the claim stands without it.
+ * A machine with no clock battery and no NTP server takes the time from the client that claims it. A synchronized clock
+ * is left alone. A failure only adds an event, and the claim still succeeds.
  */
-export async function takeClaimersTime(parts: Parts, sent: string | null, by: string): Promise<void> {
-  const { host, state } = parts;
+export async function takeClaimersTime(services: ClockServices, sent: string | null, source: string): Promise<void> {
+  const { host, state } = services;
   const toMs = sent === null ? Number.NaN : Date.parse(sent);
-  if (Number.isNaN(toMs) || Math.abs(toMs - host.clock.nowMs()) < NEAR_MS || (await isClockSynced(host))) return;
-  const checked = await checkTime(parts, toMs);
-  const taken = checked.ok ? await takeTime(parts, toMs, by) : checked;
-  if (taken.ok) return;
-  const message = `the claimer's time was not taken: ${taken.error.message}`;
+  if (Number.isNaN(toMs) || Math.abs(toMs - host.clock.nowMs()) < MIN_CLOCK_STEP_MS || (await isClockSynced(host)))
+    return;
+  const checked = await checkTime(services, toMs);
+  const result = checked.ok ? await takeTime(services, toMs, source) : checked;
+  if (result.ok) return;
+  const message = `the claimer's time was not taken: ${result.error.message}`;
   state.events.add({ atMs: host.clock.nowMs(), kind: "clock-set", severity: "warning", message });
 }

@@ -1,20 +1,23 @@
 import type { ClientIdentity } from "../../lib/pki/model.ts";
 
-/** An open connection that has shown a certificate of the operators' CA. */
+/** An open connection whose client certificate was issued by the operator CA. */
 export interface Certified {
   readonly number: number;
   readonly identity: Pick<ClientIdentity, "issuer" | "serial">;
-  /** At once, in the middle of an answer too. */
+  /** Closes the connection immediately, even in the middle of a response. */
   readonly end: () => void;
 }
 
-/** Connections of both doors, numbered as they are opened: what confirms a change must have come after it. */
+/**
+ * Numbers the connections of both listeners in the order they open. A change can only be confirmed over a connection
+ * that was opened after it.
+ */
 export interface Connections {
-  /** The number of one that is opened now. */
+  /** Returns the number for a new connection. */
   open(): number;
   readonly last: number;
   certified(): readonly Certified[];
-  /** The door that takes certificates knows which are open. */
+  /** Registers the function with which the TLS listener lists its open connections. */
   listWith(list: Connections["certified"]): void;
 }
 
@@ -27,6 +30,6 @@ export function countConnections(): Connections {
       return last;
     },
     certified: () => list?.() ?? [],
-    listWith: (given) => void (list = given),
+    listWith: (provider) => void (list = provider),
   };
 }

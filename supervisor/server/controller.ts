@@ -1,4 +1,4 @@
-/** What only a controller in service can answer. */
+/** Guards the routes that only a controller in service can serve. */
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
@@ -11,13 +11,13 @@ export interface OnController {
   readonly baseline: Baseline;
 }
 
-/** That of the baseline, whatever the role. */
+/** Returns the document that the node runs, whatever its role. */
 export function runningDocument({ state, config }: ApiServices): Document | undefined {
   const text = state.baseline.get()?.document.text;
   return text === undefined ? undefined : config.parse(text, ANY_TIME).document;
 }
 
-/** The refusal says why not, and whom to ask instead. */
+/** Fails with a response that explains why this node cannot serve the request and which node can. */
 export function onController(services: ApiServices): Result<OnController, Problem> {
   const [baseline, document] = [services.state.baseline.get(), runningDocument(services)];
   if (baseline === undefined || document?.role === undefined) {

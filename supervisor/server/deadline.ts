@@ -1,15 +1,16 @@
 const TICKS = 20;
 
 /**
- * The time that a client is given, counted in ticks which the daemon lives through. After it has stood still, on a slow disk or
- * a starved machine, a timer would fire before what has long arrived is read. Returns what calls it off.
+ * Starts a timeout for a client and returns the function that cancels it. The time is counted in ticks, so it pauses
+ * while the daemon is stalled by a slow disk or a starved CPU. A plain timer would then fire before the daemon had read
+ * data that arrived in time.
  */
-export function deadline(ms: number, onLate: () => void): () => void {
-  let left = TICKS;
+export function deadline(timeoutMs: number, onTimeout: () => void): () => void {
+  let remaining = TICKS;
   const ticks = setInterval(() => {
-    if ((left -= 1) > 0) return;
+    if ((remaining -= 1) > 0) return;
     clearInterval(ticks);
-    onLate();
-  }, ms / TICKS);
+    onTimeout();
+  }, timeoutMs / TICKS);
   return () => clearInterval(ticks);
 }

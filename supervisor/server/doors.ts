@@ -1,4 +1,4 @@
-/** Both ways in: the port, over TLS, and the socket on the node itself. */
+/** Starts the API's two listeners: the TLS port and the local Unix socket. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Connections } from "./connections.ts";
@@ -6,7 +6,7 @@ import { type Listener, listenOnSocket, listenOnTls, ownAddresses, readNow, type
 import { type ReachPorts, withinReach } from "./reach.ts";
 import type { ServeOptions } from "./serve-options.ts";
 
-/** The port first: a second daemon must not take the socket of the first. */
+/** Opens the port first, so that a second daemon fails before it can take over the first one's socket. */
 export async function openDoors(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
   tls: Omit<TlsOptions, "port" | "address"> & { readonly connections: Connections },

@@ -20,16 +20,16 @@ export function readDryRun(query: Query): Result<boolean, Problem> {
   return invalid(`dryRun is ${JSON.stringify(text.slice(0, 40))}, and takes true or false`);
 }
 
-type DryRunFacts = Pick<RouteFacts, "method" | "path" | "query" | "dryRunRefusal">;
+type DryRunRoute = Pick<RouteFacts, "method" | "path" | "query" | "dryRunRefusal">;
 
 export const hasDryRun = ({ query = [] }: Pick<RouteFacts, "query">): boolean =>
   query.some(({ name }) => name === "dryRun");
 
-const noDryRun = ({ method, path, dryRunRefusal }: DryRunFacts): Problem =>
+const noDryRun = ({ method, path, dryRunRefusal }: DryRunRoute): Problem =>
   dryRunRefusal ?? problem(400, `${method} ${path} has no dry run; nothing was done`, { reason: "dry-run" });
 
 /** Refuses a dry run of a route that has none. A GET changes nothing, so it ignores the parameter. */
-export function checkDryRun(route: DryRunFacts, query: Query): Result<boolean, Problem> {
+export function checkDryRun(route: DryRunRoute, query: Query): Result<boolean, Problem> {
   if (route.method === "GET") return ok(false);
   const isDryRun = readDryRun(query);
   return isDryRun.ok && isDryRun.value && !hasDryRun(route) ? err(noDryRun(route)) : isDryRun;
@@ -40,11 +40,11 @@ const DRY_RUN_IN_BODY = /dry[^a-z]?run(?!"? ?[:=] ?"?false\b)/i;
 
 /** A route that takes no body ignores one, and so would act on `{"dryRun": true}`. The schemas of the others refuse that field. */
 export async function refuseDryRunInBody(
-  route: DryRunFacts & Pick<RouteFacts, "body" | "bytes">,
-  wire: Pick<Wire, "readBody">,
+  route: DryRunRoute & Pick<RouteFacts, "body" | "bytes">,
+  context: Pick<Wire, "readBody">,
 ): Promise<Problem | undefined> {
   if (route.method === "GET" || route.body !== undefined || route.bytes !== undefined) return undefined;
-  const body = await wire.readBody(SMALL_BODY_BYTES);
+  const body = await context.readBody(SMALL_BODY_BYTES);
   if (!body.ok) return bodyRefusal(body.error, SMALL_BODY_BYTES);
   return DRY_RUN_IN_BODY.test(body.value) ? noDryRun(route) : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * The claim code of this boot and the throttle on guessing it. Both live in `/run/corium/enrolment.json` (tmpfs, 0600),
- * so that a restart of the daemon neither mints a second code while the first is on the screen nor forgives wrong ones.
+ * Keeps this boot's claim code and rate-limits guesses. Both are stored in `/run/corium/enrolment.json` (tmpfs, mode
+ * 0600), so that a daemon restart neither replaces the code on the screen nor resets the count of wrong guesses.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 
@@ -12,27 +12,30 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-/** Wrong codes before it gets slow. */
+/** The rate limit starts after this many wrong codes. */
 export const FREE_TRIES = 5;
-/** One try in this time for all comers together, for ever: junk must not force a truck roll. */
+/**
+ * After that, all clients together get one attempt per interval. There is no lockout, so that junk requests cannot
+ * force a site visit.
+ */
 export const SLOW_TRY_MS = 10_000;
 
-const SYMBOLS = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
+const CODE_ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 const CODE_LENGTH = 8;
 
 export type Attempt = { readonly kind: "right" | "wrong" } | { readonly kind: "throttled"; readonly waitMs: number };
 
 export interface Enrolment {
-  /** Counted, and on disk, before the answer is known to anybody. */
+  /** Checks a code. The attempt is counted and saved before the result is returned. */
   attempt(code: string): Promise<Attempt>;
-  /** Consoles then say loudly that no code is asked for. */
+  /** In insecure mode no code is required, and the consoles show a prominent warning. */
   setInsecure(isInsecure: boolean): Promise<Result<void, AppError>>;
   isInsecure(): boolean;
-  /** Claimed: the code leaves the consoles. */
+  /** Removes the code from the consoles once the node is claimed. */
   close(): Promise<Result<void, AppError>>;
 }
 
-/** What consoles read of it is `code` (absent: none is asked for) and `fingerprint`. */
+/** The consoles read `code`, which is absent when no code is required, and `fingerprint`. */
 const schema = z.object({
   code: z.string().optional(),
   hiddenCode: z.string().optional(),
@@ -40,7 +43,7 @@ const schema = z.object({
   wrongTries: z.int(),
   lastTryMs: z.number().optional(),
 });
-type Stored = z.infer<typeof schema>;
+type EnrollmentFile = z.infer<typeof schema>;
 
 export async function openEnrolment(
   host: Host,
@@ -48,22 +51,22 @@ export async function openEnrolment(
   fingerprint: string,
 ): Promise<Result<Enrolment, AppError>> {
   const old = await host.files.readText(path, { maxBytes: 4096 });
-  const kept = old.ok ? parseStored(old.value) : undefined;
-  const code = kept?.code ?? kept?.hiddenCode ?? mintCode(host.random.bytes(CODE_LENGTH));
+  const previous = old.ok ? parseEnrollmentFile(old.value) : undefined;
+  const code = previous?.code ?? previous?.hiddenCode ?? generateCode(host.random.bytes(CODE_LENGTH));
   let isInsecure = false;
-  let wrongTries = kept?.wrongTries ?? 0;
-  let lastTryMs = kept?.lastTryMs;
+  let wrongTries = previous?.wrongTries ?? 0;
+  let lastTryMs = previous?.lastTryMs;
   let writing: Promise<Result<void, AppError>> = Promise.resolve(ok(undefined));
   let isClosed = false;
 
   const save = (): Promise<Result<void, AppError>> => {
-    const stored: Stored = {
+    const stored: EnrollmentFile = {
       ...(isInsecure ? { hiddenCode: code } : { code }),
       fingerprint,
       wrongTries,
       ...(lastTryMs === undefined ? {} : { lastTryMs }),
     };
-    // One after the other, so that an older state never overwrites a newer one.
+    // Writes are serialized, so that an older state never overwrites a newer one.
     writing = writing.then(() =>
       isClosed ? ok(undefined) : host.files.write(path, `${JSON.stringify(stored)}\n`, { mode: 0o600 }),
     );
@@ -73,13 +76,13 @@ export async function openEnrolment(
   if (!first.ok) return first;
 
   return ok({
-    async attempt(given) {
+    async attempt(submitted) {
       const nowMs = host.clock.monotonicMs();
       const waitMs = lastTryMs === undefined ? 0 : lastTryMs + SLOW_TRY_MS - nowMs;
       if (wrongTries >= FREE_TRIES && waitMs > 0) return { kind: "throttled", waitMs };
-      // Taken before the code is looked at, and without a pause in between: tries that arrive together count each.
+      // The attempt is recorded before the comparison, with no await in between, so that concurrent attempts all count.
       lastTryMs = nowMs;
-      const isRight = sameCode(given, code);
+      const isRight = isSameCode(submitted, code);
       if (!isRight) wrongTries += 1;
       await save();
       return { kind: isRight ? "right" : "wrong" };
@@ -98,22 +101,22 @@ export async function openEnrolment(
   });
 }
 
-function parseStored(text: string): Stored | undefined {
+function parseEnrollmentFile(text: string): EnrollmentFile | undefined {
   return schema.safeParse(parseJson(text)).data;
 }
 
-/** `XXXX-XXXX`: 40 bits, without letters that look like digits. */
-function mintCode(bytes: Uint8Array): string {
-  const symbols = Array.from(bytes, (byte) => SYMBOLS[byte & 31]).join("");
+/** Returns `XXXX-XXXX`: 40 bits, without letters that look like digits. */
+function generateCode(bytes: Uint8Array): string {
+  const symbols = Array.from(bytes, (byte) => CODE_ALPHABET[byte & 31]).join("");
   return `${symbols.slice(0, 4)}-${symbols.slice(4)}`;
 }
 
-/** Case, spaces and hyphens do not count; I and L are read as 1, O as 0, as Crockford has it. */
-const normalCode = (code: string): string =>
+/** Ignores case, spaces and hyphens, and reads I and L as 1 and O as 0, as in Crockford's Base32. */
+const normalizeCode = (code: string): string =>
   code.toUpperCase().replace(/[\s-]/g, "").replace(/[IL]/g, "1").replaceAll("O", "0");
 
-/** Hashed first: equal lengths, and a time that says nothing of the place of the first difference. */
-function sameCode(given: string, wanted: string): boolean {
-  const digest = (code: string): Buffer => createHash("sha256").update(normalCode(code)).digest();
-  return timingSafeEqual(digest(given), digest(wanted));
+/** Compares hashes, which have equal lengths, so that the timing does not reveal where the codes differ. */
+function isSameCode(submitted: string, expected: string): boolean {
+  const digest = (code: string): Buffer => createHash("sha256").update(normalizeCode(code)).digest();
+  return timingSafeEqual(digest(submitted), digest(expected));
 }

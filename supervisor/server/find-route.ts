@@ -1,4 +1,4 @@
-/** Which row of a table of routes a request means. */
+/** Matches a request to a route. */
 import { TrieRouter } from "hono/router/trie-router";
 import { tryDecode } from "hono/utils/url";
 import type { Asked } from "./asked.ts";
@@ -9,7 +9,7 @@ export interface FoundRoute<R> {
   readonly params: Readonly<Record<string, string>>;
 }
 
-/** Gives the refusal where there is none. HEAD finds the route of GET. */
+/** Creates a function that returns the matching route, or a 404 or 405 response. HEAD matches the GET route. */
 export function routeFinder<R extends { readonly method: string; readonly path: string }>(
   routes: readonly R[],
 ): (asked: Pick<Asked, "method" | "path">) => FoundRoute<R> | Problem {
@@ -25,8 +25,8 @@ export function routeFinder<R extends { readonly method: string; readonly path: 
   const fixed = new Map(routes.map(({ path }) => [path, search(path)]));
   return ({ method, path }) => {
     const found = fixed.get(path) ?? search(path);
-    const meant = found.find(({ route }) => route.method === (method === "HEAD" ? "GET" : method));
-    if (meant !== undefined) return meant;
+    const match = found.find(({ route }) => route.method === (method === "HEAD" ? "GET" : method));
+    if (match !== undefined) return match;
     if (found.length === 0) return problem(404, "there is no such route; /v1/openapi.json lists all");
     const methods = new Set(found.map(({ route }) => route.method));
     const allow = [...methods, ...(methods.has("GET") ? ["HEAD"] : [])].join(", ");

@@ -1,6 +1,6 @@
 /**
- * From node:http to a `Handle` and back, with the bounds of docs/reference/api: one place for TLS and socket.
- * Bodies are read only when a route asks, up to what the route allows.
+ * Connects node:http to a `RequestHandler` for both listeners, and enforces the limits in docs/reference/api.md. A body
+ * is read only when the route asks for it, up to the route's limit.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 
@@ -15,105 +15,111 @@ import { send } from "./send.ts";
 
 export type BodyProblem = "too-large" | "timeout" | "broken";
 
-/** False: no more is wanted. */
+/** Receives one chunk of a request body, and returns false to stop reading. */
 export type TakeBytes = (bytes: Uint8Array) => Promise<boolean>;
 
-/** What a route knows beside the request itself. */
+/** The caller, the connection and the body of a request. */
 export interface Wire {
   readonly caller: Caller;
-  /** Who it would be by now: what is pinned, revoked or past its end may have changed since. */
+  /**
+   * Identifies the caller again, because the CA may have changed or the certificate may have been revoked or expired
+   * since.
+   */
   readonly recheck: () => Caller;
   readonly address: string;
-  /** The node's own address that was called; absent on the local socket. */
+  /** The node's address that the client connected to. It is absent on the local socket. */
   readonly calledAt?: string | undefined;
-  /** `api.listen` and `api.allowFrom` let it in as they stand, and by none of their exceptions. */
+  /** The request satisfies `api.listen` and `api.allowFrom` without relying on one of their exceptions. */
   readonly isInReach?: true;
-  /** The number of this connection: the higher, the later it was opened. */
+  /** The connection's sequence number. Later connections have higher numbers. */
   readonly connection: number;
   readonly readBody: (limitBytes: number) => Promise<Result<string, BodyProblem>>;
-  /** A body of any size, piece by piece: the next is read when `take` is through. Only a pause of the sender is a timeout. */
-  readonly readBytes: (limitBytes: number, take: TakeBytes) => Promise<Result<void, BodyProblem>>;
-  /** Aborted when the client has gone, or the server stops. */
+  /**
+   * Reads a body of any size in chunks, waiting for the consumer after each. It times out only if the sender pauses.
+   */
+  readonly readBytes: (limitBytes: number, consume: TakeBytes) => Promise<Result<void, BodyProblem>>;
+  /** The signal is aborted when the client disconnects or the server stops. */
   readonly signal: () => AbortSignal;
 }
 
 export type Handle = (asked: Asked, wire: Wire) => Outgoing | Promise<Outgoing>;
 
-/** The connection that a request came over. */
+/** The connection on which a request arrived. */
 export interface Line extends Pick<Wire, "address" | "calledAt" | "connection" | "recheck"> {
   readonly handle: Handle;
   readonly limits: Readonly<Record<"bodyMs" | "slowReaderMs", number>>;
 }
 
-/** Without a reason the runtime would make one each time, with a stack. */
-const GONE = new DOMException("the exchange is over", "AbortError");
+/** Without an abort reason, the runtime would create an exception with a stack trace for every request. */
+const REQUEST_ENDED = new DOMException("the exchange is over", "AbortError");
 
-let arriving: Promise<void> | undefined;
+let batch: Promise<void> | undefined;
 
-/** Requests that were read in one round of the event loop go on together, and share the looks at files that each one needs (`forNow`). */
-const allArrived = (): Promise<void> =>
-  (arriving ??= new Promise((resolve) =>
+/** Requests that were read in one turn of the event loop continue together, so that they share their file checks. */
+const waitForBatch = (): Promise<void> =>
+  (batch ??= new Promise((resolve) =>
     setImmediate(() => {
-      arriving = undefined;
+      batch = undefined;
       resolve();
     }),
   ));
 
-/** Never rejects: what goes wrong here ends this one exchange. */
-export async function exchange(incoming: IncomingMessage, outgoing: ServerResponse, line: Line): Promise<void> {
-  const { bodyMs, slowReaderMs } = line.limits;
-  let gone: AbortController | undefined;
-  let isGone = false;
-  const leave = (): void => {
-    isGone = true;
-    gone?.abort(GONE);
+/** Serves one HTTP request. It never rejects: a failure ends only this request. */
+export async function exchange(incoming: IncomingMessage, outgoing: ServerResponse, connection: Line): Promise<void> {
+  const { bodyMs, slowReaderMs } = connection.limits;
+  let disconnect: AbortController | undefined;
+  let isDisconnected = false;
+  const onDisconnect = (): void => {
+    isDisconnected = true;
+    disconnect?.abort(REQUEST_ENDED);
   };
-  outgoing.on("close", leave);
-  outgoing.on("error", leave);
-  incoming.on("error", leave);
-  const signal = (): AbortSignal => (isGone ? AbortSignal.abort(GONE) : (gone ??= new AbortController()).signal);
+  outgoing.on("close", onDisconnect);
+  outgoing.on("error", onDisconnect);
+  incoming.on("error", onDisconnect);
+  const signal = (): AbortSignal =>
+    isDisconnected ? AbortSignal.abort(REQUEST_ENDED) : (disconnect ??= new AbortController()).signal;
   const asked = askedOf(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
-  await allArrived();
+  await waitForBatch();
   let isBodyRead = false;
-  let answer: Outgoing;
+  let response: Outgoing;
   try {
-    if (asked === undefined) answer = problem(400, "this request line or a header can't be read");
+    if (asked === undefined) response = problem(400, "this request line or a header can't be read");
     else {
-      answer = await line.handle(asked, {
-        caller: line.recheck(),
-        recheck: line.recheck,
-        address: line.address,
-        calledAt: line.calledAt,
-        connection: line.connection,
+      response = await connection.handle(asked, {
+        caller: connection.recheck(),
+        recheck: connection.recheck,
+        address: connection.address,
+        calledAt: connection.calledAt,
+        connection: connection.connection,
         signal,
         readBody: (limit) => {
           isBodyRead = true;
           return readBody(incoming, limit, bodyMs);
         },
-        readBytes: (limit, take) => {
+        readBytes: (limit, consume) => {
           isBodyRead = true;
-          return readBytes(incoming, limit, bodyMs, take);
+          return readBytes(incoming, limit, bodyMs, consume);
         },
       });
     }
   } catch (thrown) {
-    answer = unexpected(thrown);
+    response = unexpected(thrown);
   }
   const hasBody =
     asked === undefined ||
     asked.header("transfer-encoding") !== undefined ||
     Number(asked.header("content-length")) > 0;
-  // An unread body would be taken for the next request, and reading a refused one costs what the refusal saved.
+  // An unread body would be parsed as the next request, and draining it would cost the work that the refusal saved.
   const mustClose = hasBody && (!isBodyRead || !incoming.complete);
   try {
-    await send(answer, incoming, outgoing, { mustClose, signal, slowReaderMs });
+    await send(response, incoming, outgoing, { mustClose, signal, slowReaderMs });
   } catch (thrown) {
     unexpected(thrown);
     incoming.socket.destroy();
   }
 }
 
-/** The journal is told what it was; the caller only that there was something. */
+/** Logs an exception to the journal and returns a 500 response that contains no details. */
 export function unexpected(thrown: unknown): Problem {
   process.stderr.write(`${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}\n`);
   return problem(500, "something unexpected happened; the journal of corium-apid says what");
@@ -130,12 +136,12 @@ async function readBody(
   let size = 0;
   return new Promise((resolve) => {
     const settle = (result: Result<string, BodyProblem>): void => {
-      callOff();
+      cancelTimeout();
       incoming.off("data", onData);
       resolve(result);
     };
-    const callOff = deadline(timeoutMs, () => settle(err("timeout")));
-    // Counted while it streams: a chunked body says nothing of its length beforehand.
+    const cancelTimeout = deadline(timeoutMs, () => settle(err("timeout")));
+    // The size is counted while reading, because a chunked body has no declared length.
     const onData = (chunk: Buffer): void => {
       size += chunk.length;
       if (size > limitBytes) settle(err("too-large"));
@@ -152,23 +158,24 @@ async function readBytes(
   incoming: IncomingMessage,
   limitBytes: number,
   pauseMs: number,
-  take: TakeBytes,
+  consume: TakeBytes,
 ): Promise<Result<void, BodyProblem>> {
   if (Number(incoming.headers["content-length"] ?? 0) > limitBytes) return err("too-large");
-  // Leaving early must not destroy the socket: the refusal still has to go over it.
+  // Stopping early must not destroy the socket, because the error response still has to be sent.
   const chunks: AsyncIterator<Buffer> = incoming.iterator({ destroyOnReturn: false });
   for (let size = 0; ;) {
-    const late = Promise.withResolvers<BodyProblem>();
-    const callOff = deadline(pauseMs, () => late.resolve("timeout"));
-    const next = await Promise.race([chunks.next().catch((): BodyProblem => "broken"), late.promise]);
-    callOff();
+    const timeout = Promise.withResolvers<BodyProblem>();
+    const cancelTimeout = deadline(pauseMs, () => timeout.resolve("timeout"));
+    const next = await Promise.race([chunks.next().catch((): BodyProblem => "broken"), timeout.promise]);
+    cancelTimeout();
     if (typeof next === "string") return err(next);
     if (next.done === true) return incoming.complete ? ok(undefined) : err("broken");
     size += next.value.length;
     if (size > limitBytes) return err("too-large");
-    // On a socket that was handed over Bun reads on whoever waits, and a slow disk would have the body in memory.
+    // On a socket handed over from node:tls, Bun keeps reading without backpressure. With a slow disk the body would
+    // pile up in memory.
     incoming.socket.pause();
-    const isWanted = await take(next.value).finally(() => incoming.socket.resume());
-    if (!isWanted) return ok(undefined);
+    const wantsMore = await consume(next.value).finally(() => incoming.socket.resume());
+    if (!wantsMore) return ok(undefined);
   }
 }

@@ -1,9 +1,10 @@
 /**
- * The two doors: TLS 1.3 on a port and the Unix socket. Named exception of the architecture: it opens sockets.
+ * The API's two listeners: TLS 1.3 on a port, and the Unix socket. This file opens sockets itself, which
+ * docs/architecture.md lists as an exception.
  *
- * `Bun.serve` and `node:https` can't show a handler the client certificate, therefore node:tls with its sockets handed
- * to node:http. On such sockets none of node's deadlines fire, so that `guard` keeps all of them. Nothing that the
- * runtime says about the certificate is believed (`authorized` was wrong before): only its bytes are taken.
+ * `Bun.serve` and `node:https` do not give a handler the client certificate, so node:tls accepts the connections and
+ * hands them to node:http. None of Node's timeouts fire on such sockets, so this file enforces them all. Only the
+ * certificate's bytes are taken from the runtime, because its `authorized` flag has been wrong.
  */
 import { chmodSync, readFileSync, rmSync, statSync } from "node:fs";
 import { createServer } from "node:http";
@@ -30,7 +31,7 @@ export interface Limits {
   readonly idleMs: number;
   readonly slowReaderMs: number;
   readonly connections: number;
-  /** How many of the connections are kept free for those who showed a good certificate. */
+  /** This many connections are reserved for clients with a valid certificate. */
   readonly keptForAuthenticated: number;
   readonly inFlightPerClient: number;
   readonly headBytes: number;
@@ -50,13 +51,13 @@ export const LIMITS: Limits = {
 export interface Listener {
   readonly port: number;
   connectionCount(): number;
-  /** Stops accepting, ends every connection. */
+  /** Stops accepting connections and closes the open ones. */
   close(): Promise<void>;
 }
 
 export interface TlsOptions {
   readonly port: number;
-  /** Default: every address, IPv4 and IPv6. */
+  /** The default is all IPv4 and IPv6 addresses. */
   readonly address?: string;
   readonly certificate: string;
   readonly privateKey: string;
@@ -72,38 +73,40 @@ interface Connection extends Credentials {
   readonly calledAt: string;
   isAuthenticated: boolean;
   inFlight: number;
-  /** By the guard's clock, the last sign of life that counts: opening, end of a response. */
+  /** When the connection was opened or its last response ended, by the listener's own clock. */
   quietSince: number;
-  /** bytesRead at that moment, and when more than that was first seen. */
+  /** The socket's `bytesRead` at that time. `headSince` is when more bytes were first seen. */
   bytesAtQuiet: number;
   headSince: number | undefined;
 }
 
-const GUARD_INTERVAL_MS = 500;
+const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
-const TOO_MANY = problem(
+const TOO_MANY_REQUESTS = problem(
   429,
   "too many requests at once; wait for some of them to end",
   { reason: "too-many-requests" },
   { "retry-after": "1" },
 );
 
-/** A socket of both families shows an IPv4 address as an IPv6 one. */
-const unmapped = (address = ""): string => address.replace(/^::ffff:/, "");
+/** A dual-stack socket reports an IPv4 address as an IPv4-mapped IPv6 address. */
+const withoutIpv4Mapping = (address = ""): string => address.replace(/^::ffff:/, "");
 
-/** The same for a socket as it was accepted and for the one of TLS above it. */
-const endsOf = ({ remoteAddress, remotePort, localAddress }: Socket): string =>
+/** The key is the same for a TCP socket and for the TLS socket on top of it. */
+const connectionKey = ({ remoteAddress, remotePort, localAddress }: Socket): string =>
   [remoteAddress, remotePort, localAddress].join(" ");
 
-/** Those of links that are up. */
+/** Returns the addresses of the interfaces that are up. */
 export const ownAddresses = (): readonly string[] =>
   Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
 
-/** Two writes within a tick of the filesystem's clock leave the same time: a file this young is read anew. */
+/**
+ * Two writes within one tick of the filesystem's clock get the same ctime, so a file younger than this is not cached.
+ */
 const SETTLED_MS = 1_000;
 const lastRead = last<string>();
 
-/** For a small file that each request is judged by: the way through another thread would cost more than the request. */
+/** Reads a small file that every request checks. An asynchronous read would cost more than the request itself. */
 export function readNow(path: string): string | undefined {
   try {
     const stat = statSync(path, { throwIfNoEntry: false });
@@ -126,16 +129,16 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   );
   const inFlight = new Map<string, number>();
   const raw = new Set<Socket>();
-  /** What calls off the deadline of a handshake, by `endsOf`. */
-  const shaking = new Map<string, () => void>();
-  /** The guard's clock, which stands still when the daemon does: see `deadline`. */
+  /** Maps a connection's key to the function that cancels its handshake timeout. */
+  const handshakes = new Map<string, () => void>();
+  /** The listener's own clock, which pauses while the daemon is stalled. `startClientTimeout` explains why. */
   let now = 0;
   /** The timer runs only while there are connections, so that it does not wake an idle daemon. */
-  let guard: ReturnType<typeof setInterval> | undefined;
+  let timeoutTimer: ReturnType<typeof setInterval> | undefined;
 
-  const web = createServer({ maxHeaderSize: limits.headBytes }, (incoming, outgoing) => {
+  const httpServer = createServer({ maxHeaderSize: limits.headBytes }, (incoming, outgoing) => {
     const connection = connections.get(incoming.socket);
-    // Can't be: every socket given to `web` was entered before. Nobody is served without a known connection.
+    // Every socket is registered before it is handed to the HTTP server. If one is not, it must not be served.
     if (connection === undefined) {
       outgoing.destroy();
       return;
@@ -160,16 +163,16 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       connection: connection.number,
       recheck: () => options.door(connection),
       limits,
-      handle(asked, wire) {
-        if (wire.caller.kind === "operator") connection.isAuthenticated = true;
-        const isTooMany = count >= limits.inFlightPerClient && asked.path !== "/v1/health";
-        return isTooMany ? TOO_MANY : options.handle(asked, wire);
+      handle(request, context) {
+        if (context.caller.kind === "operator") connection.isAuthenticated = true;
+        const isTooMany = count >= limits.inFlightPerClient && request.path !== "/v1/health";
+        return isTooMany ? TOO_MANY_REQUESTS : options.handle(request, context);
       },
     });
   });
-  answerOddRequests(web, limits.headBytes);
-  // Like `allowHalfOpen` below: the end of the client's half is seen to there.
-  Object.assign(web, { httpAllowHalfOpen: true });
+  answerOddRequests(httpServer, limits.headBytes);
+  // Like `allowHalfOpen` below, this leaves a half-closed connection to the TLS server's `end` handler.
+  Object.assign(httpServer, { httpAllowHalfOpen: true });
 
   const server = createTlsServer(
     {
@@ -179,43 +182,44 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       allowHalfOpen: true,
     },
     (socket) => {
-      shaking.get(endsOf(socket))?.();
+      handshakes.get(connectionKey(socket))?.();
       socket.on("error", () => socket.destroy());
-      // Who asks and ends his half at once, as a pipe into openssl does, still gets an answer that is at hand.
+      // A client that half-closes right after its request, as a pipe into openssl does, still gets a response that is
+      // ready.
       socket.once("end", () => setImmediate(() => socket.end()));
       if (socket.isSessionReused()) {
         socket.destroy();
         return;
       }
-      const connection = enter(socket);
+      const connection = admit(socket);
       if (connection === undefined) return;
       connections.set(socket, connection);
-      guard ??= setInterval(closeLateConnections, GUARD_INTERVAL_MS);
+      timeoutTimer ??= setInterval(closeLateConnections, TIMEOUT_CHECK_INTERVAL_MS);
       socket.once("close", () => connections.delete(socket));
-      web.emit("connection", socket);
+      httpServer.emit("connection", socket);
     },
   );
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   server.on("connection", (socket: Socket) => {
-    const ends = endsOf(socket);
-    const callOff = deadline(limits.headMs, () => socket.destroy());
+    const key = connectionKey(socket);
+    const cancelTimeout = deadline(limits.headMs, () => socket.destroy());
     raw.add(socket);
-    shaking.set(ends, callOff);
+    handshakes.set(key, cancelTimeout);
     socket.once("close", () => {
-      callOff();
+      cancelTimeout();
       raw.delete(socket);
-      if (shaking.get(ends) === callOff) shaking.delete(ends);
+      if (handshakes.get(key) === cancelTimeout) handshakes.delete(key);
     });
     socket.on("error", () => socket.destroy());
   });
 
-  function enter(socket: TLSSocket): Connection | undefined {
-    const certificate = certificateOf(socket);
+  function admit(socket: TLSSocket): Connection | undefined {
+    const certificate = readPeerCertificate(socket);
     const connection: Connection = {
       socket,
       number: numbers.open(),
-      address: unmapped(socket.remoteAddress),
-      calledAt: unmapped(socket.localAddress),
+      address: withoutIpv4Mapping(socket.remoteAddress),
+      calledAt: withoutIpv4Mapping(socket.localAddress),
       ...(certificate === undefined ? {} : { certificate }),
       isAuthenticated: false,
       inFlight: 0,
@@ -224,16 +228,16 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       headSince: undefined,
     };
     connection.isAuthenticated = options.door(connection).kind === "operator";
-    const room = connection.isAuthenticated ? limits.connections : limits.connections - limits.keptForAuthenticated;
-    if (connections.size >= room && !makeRoom(connection.isAuthenticated)) {
+    const capacity = connection.isAuthenticated ? limits.connections : limits.connections - limits.keptForAuthenticated;
+    if (connections.size >= capacity && !evictIdleConnection(connection.isAuthenticated)) {
       socket.destroy();
       return undefined;
     }
     return connection;
   }
 
-  /** The unauthenticated connection that idles longest goes first. */
-  function makeRoom(isAuthenticated: boolean): boolean {
+  /** Closes the unauthenticated connection that has been idle longest, if there is one. */
+  function evictIdleConnection(isAuthenticated: boolean): boolean {
     const idle = [...connections.values()]
       .filter((other) => other.inFlight === 0)
       .toSorted((a, b) => a.quietSince - b.quietSince);
@@ -245,7 +249,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   }
 
   function closeLateConnections(): void {
-    now += GUARD_INTERVAL_MS;
+    now += TIMEOUT_CHECK_INTERVAL_MS;
     for (const connection of connections.values()) {
       if (connection.inFlight > 0) continue;
       if (connection.headSince === undefined && connection.socket.bytesRead > connection.bytesAtQuiet)
@@ -254,8 +258,8 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       if (isHeadLate || now - connection.quietSince > limits.idleMs) connection.socket.destroy();
     }
     if (connections.size > 0) return;
-    clearInterval(guard);
-    guard = undefined;
+    clearInterval(timeoutTimer);
+    timeoutTimer = undefined;
   }
 
   return new Promise((resolve, reject) => {
@@ -267,7 +271,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
         connectionCount: () => connections.size,
         close: () =>
           new Promise((closed) => {
-            clearInterval(guard);
+            clearInterval(timeoutTimer);
             server.close(() => closed());
             for (const { socket } of connections.values()) socket.destroy();
             for (const socket of raw) socket.destroy();
@@ -278,8 +282,8 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   });
 }
 
-/** The bytes of the certificate that this very connection showed; undefined when it showed none. */
-function certificateOf(socket: TLSSocket): Uint8Array | undefined {
+/** Returns the certificate that the client presented on this connection, or undefined if it presented none. */
+function readPeerCertificate(socket: TLSSocket): Uint8Array | undefined {
   const { raw } = socket.getPeerCertificate(false) as { readonly raw?: Buffer };
   return raw === undefined || raw.length === 0 ? undefined : new Uint8Array(raw);
 }
@@ -291,29 +295,32 @@ export interface SocketOptions {
   readonly connections?: Connections;
 }
 
-/** The local door: the file's owner is root and its mode 0600 from its first moment on, that is the whole check. */
+/**
+ * Listens on the local socket. The only access control is the file itself, which is created owned by root with mode
+ * 0600.
+ */
 export function listenOnSocket(options: SocketOptions): Promise<Listener> {
   const limits = { ...LIMITS, ...options.limits };
   const connections = options.connections ?? countConnections();
   const numbers = new WeakMap<Socket, number>();
-  const web = createServer((incoming, outgoing) => {
+  const httpServer = createServer((incoming, outgoing) => {
     const isConsole = incoming.headers["corium-client"] === "console";
     const recheck = () => localCaller(isConsole ? "console" : "local");
     const connection = numbers.get(incoming.socket) ?? 0;
     void exchange(incoming, outgoing, { address: "", connection, recheck, limits, handle: options.handle });
   });
-  web.on("connection", (socket) => void numbers.set(socket, connections.open()));
-  answerOddRequests(web, limits.headBytes);
-  // Left over by a process that was killed; two daemons are kept apart by systemd.
+  httpServer.on("connection", (socket) => void numbers.set(socket, connections.open()));
+  answerOddRequests(httpServer, limits.headBytes);
+  // A killed daemon may have left the socket behind. systemd ensures that only one daemon runs.
   rmSync(options.path, { force: true });
   return new Promise((resolve, reject) => {
     const before = process.umask(0o177);
     const restore = (): void => void process.umask(before);
-    web.once("error", (error) => {
+    httpServer.once("error", (error) => {
       restore();
       reject(error);
     });
-    web.listen(options.path, () => {
+    httpServer.listen(options.path, () => {
       restore();
       chmodSync(options.path, 0o600);
       resolve({
@@ -321,8 +328,8 @@ export function listenOnSocket(options: SocketOptions): Promise<Listener> {
         connectionCount: () => 0,
         close: () =>
           new Promise((closed) => {
-            web.close(() => closed());
-            web.closeAllConnections();
+            httpServer.close(() => closed());
+            httpServer.closeAllConnections();
             setTimeout(closed, 500).unref();
           }),
       });

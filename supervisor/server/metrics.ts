@@ -1,4 +1,4 @@
-/** What the node says of itself, as Prometheus reads it (text format 0.0.4). Pure. What is not known has no line. */
+/** Formats the node's status as Prometheus metrics (text format 0.0.4). Unknown values are omitted. */
 import type { AutomaticAnswer } from "../../api/automatic.ts";
 import type { BackupStanding } from "../../api/backup.ts";
 import type { CareAnswer } from "../../api/care.ts";
@@ -11,7 +11,7 @@ export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 type Labels = Readonly<Record<string, string>>;
 type Sample = readonly [labels: Labels, value: number];
 
-/** One family of samples; none at all where there is nothing to tell. */
+/** Formats one metric family. A family without samples is omitted. */
 function family(
   name: string,
   help: string,
@@ -22,26 +22,29 @@ function family(
   return [
     `# HELP ${name} ${help}`,
     `# TYPE ${name} ${type}`,
-    ...samples.map(([labels, value]) => `${name}${labelsOf(labels)} ${value}`),
+    ...samples.map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`),
   ];
 }
 
-function labelsOf(labels: Labels): string {
+function formatLabels(labels: Labels): string {
   const pairs = Object.entries(labels).map(([name, value]) => `${name}="${escape(value)}"`);
   return pairs.length === 0 ? "" : `{${pairs.join(",")}}`;
 }
 
 const escape = (text: string): string => text.replaceAll("\\", "\\\\").replaceAll('"', '\\"').replaceAll("\n", "\\n");
 
-/** 1 for the state that something is in. */
-const bit = (isSo: boolean): number => (isSo ? 1 : 0);
+const bit = (value: boolean): number => (value ? 1 : 0);
 
 export function metricsOf(node: NodeAnswer): string {
   const { arrays, mounts, volumes = [] } = node.storage;
-  const peers = node.overlay.flatMap(({ name, peers: of }) => of.map((peer) => ({ name, ...peer })));
+  const peers = node.overlay.flatMap(({ name, peers: overlayPeers }) =>
+    overlayPeers.map((peer) => ({ name, ...peer })),
+  );
   const { os, health, config, kubernetes } = node;
-  const own = (node.usage?.filesystems ?? []).filter(({ path }) => mounts.every((mount) => mount.path !== path));
-  const filesystems = [...own, ...mounts];
+  const systemFilesystems = (node.usage?.filesystems ?? []).filter(({ path }) =>
+    mounts.every((mount) => mount.path !== path),
+  );
+  const filesystems = [...systemFilesystems, ...mounts];
   const lines = [
     ...family("corium_build_info", "1, with what runs as labels.", [
       [{ version: os.booted.version, slot: os.booted.slot ?? "", kernel: os.kernel }, 1],
@@ -72,7 +75,7 @@ export function metricsOf(node: NodeAnswer): string {
       node.operation === undefined ? [] : [[{ kind: node.operation.kind }, 1]],
     ),
     ...usageFamilies(node.usage ?? {}),
-    ...(node.automatic === undefined ? [] : automaticFamilies(node.automatic)),
+    ...(node.automatic === undefined ? [] : autoUpgradeFamilies(node.automatic)),
     ...family(
       "corium_kubernetes_active",
       "1 while the service of k0s runs.",
@@ -109,7 +112,7 @@ export function metricsOf(node: NodeAnswer): string {
       ),
     ),
     ...(node.backup === undefined ? [] : backupFamilies(node.backup)),
-    ...(node.storage.care === undefined ? [] : careFamilies(node.storage.care)),
+    ...(node.storage.care === undefined ? [] : diskHealthFamilies(node.storage.care)),
     ...family(
       "corium_volume_open",
       "1 for an encrypted volume that is open.",
@@ -244,7 +247,7 @@ function etcdFamilies({ members, quorumMargin }: EtcdAnswer): readonly string[] 
   ];
 }
 
-function automaticFamilies(automatic: AutomaticAnswer): readonly string[] {
+function autoUpgradeFamilies(automatic: AutomaticAnswer): readonly string[] {
   const { available, withheld, postponed } = automatic;
   const one = familiesOver([automatic], () => ({}));
   return [
@@ -272,7 +275,7 @@ function automaticFamilies(automatic: AutomaticAnswer): readonly string[] {
   ];
 }
 
-function careFamilies({ scrubs, trims, disks }: CareAnswer): readonly string[] {
+function diskHealthFamilies({ scrubs, trims, disks }: CareAnswer): readonly string[] {
   const scrub = familiesOver(scrubs, ({ array }) => ({ array }));
   const trim = familiesOver(trims, ({ mount }) => ({ mount }));
   const disk = familiesOver(disks, ({ device, serial = "" }) => ({ device, serial }));

@@ -4,7 +4,7 @@ import type { Answer } from "./outgoing.ts";
 import { isTrue } from "./paging.ts";
 import type { QueryParameter, RouteContext } from "./route.ts";
 
-/** Newline-delimited JSON, one line per value; pulled as fast as the client reads. */
+/** Encodes values as newline-delimited JSON, no faster than the client reads them. */
 function ndjson(batches: AsyncGenerator<readonly unknown[]>): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
   return new ReadableStream<Uint8Array>(
@@ -23,8 +23,8 @@ function ndjson(batches: AsyncGenerator<readonly unknown[]>): ReadableStream<Uin
 }
 
 const HEARTBEAT_MS = 5_000;
-/** The server gives a reader a limited time for each piece. */
-const PIECE_LINES = 100;
+/** The server's slow-reader timeout applies to each chunk, so chunks are kept small. */
+const LINES_PER_CHUNK = 100;
 
 export const HEARTBEAT_QUERY: QueryParameter = {
   name: "heartbeat",
@@ -32,22 +32,22 @@ export const HEARTBEAT_QUERY: QueryParameter = {
   description: 'true: also lines with "mark", one at once, one every 5 s and one at the end',
 };
 
-/** The answer of a stream. Between two looks it ends for a caller who has gone, or may no longer read it. */
-export function streamOf<T>(context: RouteContext, looks: AsyncIterable<Found<T>>): Answer<"lines", T | StreamMark> {
+/** Streams the results of repeated polls. The stream ends when the client disconnects or is no longer authorized. */
+export function streamOf<T>(context: RouteContext, polls: AsyncIterable<Found<T>>): Answer<"lines", T | StreamMark> {
   const { clock } = context.services.host;
   const hasMarks = isTrue(context.query.get("heartbeat"));
-  const marked = (mark: StreamMark["mark"], after?: string): StreamMark[] => [
+  const markLine = (mark: StreamMark["mark"], after?: string): StreamMark[] => [
     { mark, ...(after !== undefined && { after }) },
   ];
   async function* batches(): AsyncGenerator<readonly unknown[]> {
-    if (hasMarks) yield marked("heartbeat");
+    if (hasMarks) yield markLine("heartbeat");
     let markedAtMs = clock.monotonicMs();
-    for await (const { lines, after, isLast } of looks) {
+    for await (const { lines, after, isLast } of polls) {
       if (context.wire.signal().aborted || !context.isStillAllowed()) return;
-      for (let at = 0; at < lines.length; at += PIECE_LINES) yield lines.slice(at, at + PIECE_LINES);
+      for (let at = 0; at < lines.length; at += LINES_PER_CHUNK) yield lines.slice(at, at + LINES_PER_CHUNK);
       if (hasMarks && (isLast === true || clock.monotonicMs() - markedAtMs >= HEARTBEAT_MS)) {
         markedAtMs = clock.monotonicMs();
-        yield marked(isLast === true ? "end" : "heartbeat", after);
+        yield markLine(isLast === true ? "end" : "heartbeat", after);
       }
       if (isLast === true) return;
     }

@@ -1,13 +1,13 @@
-/** What is sent. A text can be sent any number of times. */
+/** An HTTP response. One with a string body can be sent any number of times. */
 export interface Outgoing<Body = string | ReadableStream<Uint8Array>> {
   readonly status: number;
-  /** By names in small letters. */
+  /** The header names are lowercase. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Body;
 }
 
-/** A success. `Form` is its key in `Answers`: a status, `lines`, `bytes` or `text`. */
+/** A successful response. `Form` is its key in `Answers`: a status code, `lines`, `bytes` or `text`. */
 export interface Answer<Form, Body> extends Outgoing {
-  /** Never there: it carries the types. */
+  /** This property is never set. It only carries the type parameters. */
   readonly of?: readonly [Form, Body];
 }

@@ -11,12 +11,12 @@ import type { ApiServices } from "./services.ts";
 const POLL_MS = 1_000;
 /** Once the node is claimed, only the end of an operation can turn the API off. */
 const IDLE_POLL_MS = 5_000;
-const LOOK_AGAIN_MS = 15_000;
-const FLOOR_EVERY_MS = 3_600_000;
-/** Who confirmed it gets his answer. */
-const ANSWER_FIRST_MS = 1_000;
+const DOCUMENT_RECHECK_MS = 15_000;
+const TIME_FLOOR_INTERVAL_MS = 3_600_000;
+/** The daemon waits this long before it stops, so that the client that confirmed the change gets its response. */
+const RESPONSE_GRACE_MS = 1_000;
 
-interface Watch {
+interface OwnDocumentWatch {
   readonly services: ApiServices;
   readonly state: State;
   readonly mode: ApiMode | undefined;
@@ -26,26 +26,33 @@ interface Watch {
 }
 
 /**
- * Until the node is claimed or in service its own document may still come (a URL, a file written by a person) and
- * claim it, ask for no code, or turn the API off; in service an apply that was confirmed may. Returns when the daemon shall
- * stop; `true`: the API was turned off.
+ * Watches the node's document for API settings. Until the node is claimed or in service, a document may still appear at
+ * a URL or in a file, and may claim the node, waive the claim code or disable the API. Later, a confirmed apply may
+ * disable it. Returns when the daemon should stop, with true if the API was disabled.
  */
-export async function watchOwnDocument({ services, state, mode, findOwn, say, signal }: Watch): Promise<boolean> {
+export async function watchOwnDocument({
+  services,
+  state,
+  mode,
+  findOwn,
+  say,
+  signal,
+}: OwnDocumentWatch): Promise<boolean> {
   const { host, enrolment } = services;
   let next = mode;
-  const readKnown = documentReader(state);
-  /** By an apply that is over: what it has left to do is done. */
+  const readDocument = documentReader(state);
+  /** The apply that disabled the API must have finished first. */
   const isTurnedOff = (): boolean =>
     state.baseline.get() !== undefined &&
-    readKnown()?.document.api?.enabled === false &&
+    readDocument()?.document.api?.enabled === false &&
     state.operations.running() === undefined;
   let lastProblem = "";
-  let seen = await readSource1(services);
+  let lastText = await readLocalDocument(services);
   let isSettled = mode !== undefined && mode.problem === undefined;
   let floorAtMs = host.clock.monotonicMs();
-  let isOpen = enrolment !== undefined;
+  let isClaimable = enrolment !== undefined;
   for (let waitedMs = 0; !signal.aborted;) {
-    if (isOpen) {
+    if (isClaimable) {
       if (next?.isEnabled === false) return true;
       if (next?.claim !== undefined) claimByDocument(state, next.claim, host.clock.nowMs());
       if (next !== undefined) await enrolment?.setInsecure(next.isInsecure);
@@ -54,30 +61,31 @@ export async function watchOwnDocument({ services, state, mode, findOwn, say, si
       lastProblem = problem;
       next = undefined;
     }
-    if (host.clock.monotonicMs() - floorAtMs > FLOOR_EVERY_MS) {
+    if (host.clock.monotonicMs() - floorAtMs > TIME_FLOOR_INTERVAL_MS) {
       floorAtMs = host.clock.monotonicMs();
-      // Only a time that came from elsewhere: a clock that is wrong by itself must not shut out every certificate.
+      // Only a synchronized time is recorded. A clock that is wrong by itself must not make every certificate look
+      // expired.
       if (services.stateProblem === undefined && (await isClockSynced(host)))
         raiseTimeFloor(state, host.clock.nowMs(), say);
     }
-    await host.clock.sleep(isOpen || state.operations.running() !== undefined ? POLL_MS : IDLE_POLL_MS, signal);
+    await host.clock.sleep(isClaimable || state.operations.running() !== undefined ? POLL_MS : IDLE_POLL_MS, signal);
     waitedMs += POLL_MS;
     if (isTurnedOff()) {
-      await host.clock.sleep(ANSWER_FIRST_MS, signal);
+      await host.clock.sleep(RESPONSE_GRACE_MS, signal);
       return true;
     }
-    // Claimed by whomever, bootstrap included: the code leaves the consoles.
+    // Once the node is claimed, even by bootstrap, the claim code is removed from the consoles.
     const isMember = state.baseline.get() !== undefined && !isReKeyed(state);
-    if (isOpen && (state.claim.get() !== undefined || isMember)) {
+    if (isClaimable && (state.claim.get() !== undefined || isMember)) {
       await enrolment?.close();
-      isOpen = false;
+      isClaimable = false;
     }
-    if (isOpen && waitedMs >= LOOK_AGAIN_MS && !signal.aborted) {
+    if (isClaimable && waitedMs >= DOCUMENT_RECHECK_MS && !signal.aborted) {
       waitedMs = 0;
-      const text = await readSource1(services);
-      // A URL that answered is not asked again; what a person writes on the node is seen.
-      if (isSettled && text === seen) continue;
-      seen = text;
+      const text = await readLocalDocument(services);
+      // A URL that has responded is not fetched again, but a change to the local file is picked up.
+      if (isSettled && text === lastText) continue;
+      lastText = text;
       next = await readApiMode(host, await findOwn(), { isClaimed: isReKeyed(state), signal });
       isSettled = next.problem === undefined;
     }
@@ -85,8 +93,8 @@ export async function watchOwnDocument({ services, state, mode, findOwn, say, si
   return false;
 }
 
-/** On a disk that is full the floor stays where it was; the next hour tries again. */
-function raiseTimeFloor({ meta }: State, toMs: number, say: Watch["say"]): void {
+/** If the disk is full, the time floor stays unchanged until the next hourly attempt. */
+function raiseTimeFloor({ meta }: State, toMs: number, say: OwnDocumentWatch["say"]): void {
   try {
     meta.raiseTimeFloor(toMs);
   } catch (thrown) {
@@ -95,7 +103,7 @@ function raiseTimeFloor({ meta }: State, toMs: number, say: Watch["say"]): void 
   }
 }
 
-async function readSource1({ host, paths }: ApiServices): Promise<string> {
+async function readLocalDocument({ host, paths }: ApiServices): Promise<string> {
   const text = await host.files.readText(paths.config, { maxBytes: 2 * 1024 * 1024 });
   return text.ok ? text.value : "";
 }

@@ -1,17 +1,17 @@
-/** The parameters that the routes which list have in common. Each error is the whole answer. */
+/** Parses the query parameters that the list routes share. On failure the error is the response to send. */
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { Query } from "./asked.ts";
 import { problem, type Problem } from "./problem.ts";
 
-export const invalidQuery = (wanted: string): Result<never, Problem> =>
-  err(problem(400, wanted, { reason: "invalid-query" }));
+export const invalidQuery = (message: string): Result<never, Problem> =>
+  err(problem(400, message, { reason: "invalid-query" }));
 
-/** Undefined where it is not given. */
-export function readCount(query: Query, name: string, most: number): Result<number | undefined, Problem> {
+/** Reads an integer from 1 to `max`. The value is undefined if the parameter is absent. */
+export function readCount(query: Query, name: string, max: number): Result<number | undefined, Problem> {
   const text = query.get(name);
   if (text === null) return ok(undefined);
-  const isCount = /^\d{1,15}$/.test(text) && Number(text) >= 1 && Number(text) <= most;
-  return isCount ? ok(Number(text)) : invalidQuery(`${name} is a number from 1 to ${most}`);
+  const isCount = /^\d{1,15}$/.test(text) && Number(text) >= 1 && Number(text) <= max;
+  return isCount ? ok(Number(text)) : invalidQuery(`${name} is a number from 1 to ${max}`);
 }
 
 export const isTrue = (value: string | null): boolean => value === "" || value === "true";

@@ -4,41 +4,41 @@ import type { Answer, Outgoing } from "./outgoing.ts";
 
 export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 414 | 415 | 429 | 431 | 500 | 503;
 
-type Headers = Outgoing["headers"];
+type ResponseHeaders = Outgoing["headers"];
 
-/** A refusal. */
+/** An error response of the API. */
 export class Problem implements Outgoing<string> {
   readonly status: FailureStatus;
-  readonly headers: Headers;
+  readonly headers: ResponseHeaders;
   readonly body: string;
   readonly said: ErrorBody;
 
-  constructor(status: FailureStatus, said: ErrorBody, headers: Headers = {}) {
+  constructor(status: FailureStatus, said: ErrorBody, headers: ResponseHeaders = {}) {
     ({ headers: this.headers, body: this.body } = asJson(said, headers));
     this.status = status;
     this.said = said;
   }
 }
 
-/** `error` is a sentence that says what to do. */
+/** Creates an error response. `error` should tell the user what to do next. */
 export const problem = (
   status: FailureStatus,
   error: string,
   more: Omit<ErrorBody, "error"> = {},
-  headers: Headers = {},
+  headers: ResponseHeaders = {},
 ): Problem => new Problem(status, { error, ...more }, headers);
 
-/** A refusal that a service has worded. */
+/** Turns a service's refusal into an error response. */
 export const refusalOf = ({ status, body }: { readonly status: FailureStatus; readonly body: ErrorBody }): Problem =>
   new Problem(status, body);
 
-/** The chain on one line and the cure behind it. */
+/** Joins the error and its causes on one line, followed by their hints. */
 export function sentence(error: AppError): string {
   const chain: string[] = [];
   const hints: string[] = [];
-  for (let at: AppError | undefined = error; at !== undefined; at = at.cause) {
-    chain.push(at.message, ...(at.details ?? []).slice(0, 8));
-    if (at.hint !== undefined) hints.push(at.hint);
+  for (let current: AppError | undefined = error; current !== undefined; current = current.cause) {
+    chain.push(current.message, ...(current.details ?? []).slice(0, 8));
+    if (current.hint !== undefined) hints.push(current.hint);
   }
   return [chain.map(withoutStop).join(": "), ...hints].join("; ");
 }
@@ -46,17 +46,18 @@ export function sentence(error: AppError): string {
 export const json = <Status extends 200 | 202, const Body>(
   status: Status,
   body: Body,
-  headers: Headers = {},
+  headers: ResponseHeaders = {},
 ): Answer<Status, Body> => ({ status, ...asJson(body, headers) });
 
-const asJson = (value: unknown, headers: Headers) => asText(`${JSON.stringify(value)}\n`, "application/json", headers);
+const asJson = (value: unknown, headers: ResponseHeaders) =>
+  asText(`${JSON.stringify(value)}\n`, "application/json", headers);
 
 export const plainText = (text: string, type: string): Answer<"text", string> => ({
   status: 200,
   ...asText(text, type),
 });
 
-const asText = (body: string, type: string, more: Headers = {}): Omit<Outgoing<string>, "status"> => ({
+const asText = (body: string, type: string, more: ResponseHeaders = {}): Omit<Outgoing<string>, "status"> => ({
   headers: {
     "content-type": type,
     "content-length": String(Buffer.byteLength(body)),
@@ -66,17 +67,18 @@ const asText = (body: string, type: string, more: Headers = {}): Omit<Outgoing<s
   body,
 });
 
-/** The server gives a reader a limited time for each piece. */
+/** The server's slow-reader timeout applies to each chunk, so chunks are kept small. */
 export const PIECE_BYTES = 64 * 1024;
 
 export function inPieces(bytes: Uint8Array): ReadableStream<Uint8Array> {
-  let at = 0;
+  let offset = 0;
   return new ReadableStream({
-    pull: (stream) => (at < bytes.length ? stream.enqueue(bytes.subarray(at, (at += PIECE_BYTES))) : stream.close()),
+    pull: (stream) =>
+      offset < bytes.length ? stream.enqueue(bytes.subarray(offset, (offset += PIECE_BYTES))) : stream.close(),
   });
 }
 
-export const fileHeaders = (sizeBytes: number): Headers => ({
+export const fileHeaders = (sizeBytes: number): ResponseHeaders => ({
   "content-type": "application/octet-stream",
   "content-length": String(sizeBytes),
   "cache-control": "no-store",

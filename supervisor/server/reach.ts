@@ -1,6 +1,7 @@
 /**
- * `api.listen` and `api.allowFrom`. Each request is judged by the rendered file as it is then, and the port is never opened
- * anew: so a change and its undo are in effect with the write, and there is no address that could fail to be bound.
+ * Enforces `api.listen` and `api.allowFrom`. Each request is checked against the rendered file, and the port is never
+ * reopened. A change or its rollback therefore takes effect as soon as the file is written, and binding an address
+ * cannot fail.
  */
 import type { Document } from "../../config/document.ts";
 import { contains, parseCidr, parseIp } from "../../config/ip.ts";
@@ -11,10 +12,10 @@ import { GREETING_PATH } from "../restore/greeting.ts";
 import type { Handle, Wire } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
 
-/** An upgrade's trial asks there whether the daemon answers. */
-const OWN = "127.0.0.1";
+/** An upgrade's health check calls the daemon on this address. */
+const LOOPBACK = "127.0.0.1";
 
-/** Without a range everybody is allowed. */
+/** An empty list of ranges allows every address. */
 function isAllowed(ranges: readonly string[], address: string): boolean {
   const ip = parseIp(address.replace(/%.*/, ""));
   const has = (range: string): boolean => {
@@ -24,61 +25,65 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
   return ranges.length === 0 || ranges.some(has);
 }
 
-const notInReach = (why: string): Problem => problem(403, why, { reason: "not-in-reach" });
+const addressRefused = (message: string): Problem => problem(403, message, { reason: "not-in-reach" });
 
 export interface ReachPorts {
-  /** The file as it is now: empty where there is none, undefined where it can't be read. */
+  /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
   readonly readNow: (path: string) => string | undefined;
   readonly ownAddresses: () => readonly string[];
-  /** Somebody at the console has asked to be let in: the limits rest until they have let an operator in themselves. */
+  /**
+   * Access was reset at the console. The filter is then suspended until an operator connects from an address that it
+   * allows.
+   */
   readonly wasReKeyed: boolean;
 }
 
-function rulesIn(text: string) {
+function parseRules(text: string) {
   const lines = linesOf(text).map((line) => line.split(" "));
   const valuesOf = (key: string): readonly string[] =>
     lines.flatMap(([name, value = ""]) => (name === key ? value : []));
   const [listen, allowFrom] = [valuesOf("listen"), valuesOf("allowFrom")];
   const isListed = (address: string): boolean => listen.some((one) => isSameAddress(one, address));
-  // Reading addresses costs more than the rest of a request.
-  const judged = last<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
+  // The result is cached, because parsing addresses costs more than the rest of a request.
+  const cachedCheck = last<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
   return {
     isListed,
     judge: ({ address, calledAt }: Wire) =>
-      judged(`${address} ${calledAt ?? ""}`, () => ({
+      cachedCheck(`${address} ${calledAt ?? ""}`, () => ({
         isRightCaller: isAllowed(allowFrom, address),
         isRightAddress: listen.length === 0 || (calledAt !== undefined && isListed(calledAt)),
       })),
   };
 }
 
-/** For the port alone: the local socket is served whatever the document says. */
+/** Applies the filter to the TLS port. The local socket is always served. */
 export function withinReach(handle: Handle, { readNow, ownAddresses, wasReKeyed }: ReachPorts): Handle {
-  let isResting = wasReKeyed;
-  const lastRules = last<ReturnType<typeof rulesIn>>();
+  let isSuspended = wasReKeyed;
+  const lastRules = last<ReturnType<typeof parseRules>>();
   const readRules = forNow(() => readNow(REACH_FILE));
-  return (asked, wire) => {
+  return (request, context) => {
     const text = readRules();
     if (text === undefined) return problem(503, `${REACH_FILE} can't be read; try again`);
-    const { isListed, judge } = lastRules(text, () => rulesIn(text));
-    const { isRightCaller, isRightAddress } = judge(wire);
+    const { isListed, judge } = lastRules(text, () => parseRules(text));
+    const { isRightCaller, isRightAddress } = judge(context);
     if (isRightCaller && isRightAddress) {
-      if (wire.caller.kind === "operator") isResting = false;
-      return handle(asked, { ...wire, isInReach: true });
+      if (context.caller.kind === "operator") isSuspended = false;
+      return handle(request, { ...context, isInReach: true });
     }
-    // Other nodes prove who they are with keys of their own, and nobody knows the address of a restored controller beforehand.
-    const isNode = wire.caller.kind === "sender" || asked.path === GREETING_PATH;
-    if (isNode || isResting || wire.address === OWN) return handle(asked, wire);
-    if (!isRightCaller) return notInReach(`api.allowFrom does not have ${wire.address}, which this call comes from`);
-    // A node that has lost its addresses is not left without its API.
-    if (!ownAddresses().some(isListed)) return handle(asked, wire);
-    return notInReach("api.listen does not have the address that was called; call the node at one that it has");
+    // Other nodes authenticate with their own keys, and the address of a restored controller is not known in advance.
+    const isNode = context.caller.kind === "sender" || request.path === GREETING_PATH;
+    if (isNode || isSuspended || context.address === LOOPBACK) return handle(request, context);
+    if (!isRightCaller)
+      return addressRefused(`api.allowFrom does not have ${context.address}, which this call comes from`);
+    // A node that has lost all of the listed addresses must keep its API.
+    if (!ownAddresses().some(isListed)) return handle(request, context);
+    return addressRefused("api.listen does not have the address that was called; call the node at one that it has");
   };
 }
 
-/** Nothing takes a first boot back, so its document must let in whoever sends it. */
-export function refuseLockOut(document: Document | undefined, { address }: Wire, cure = "add it"): Problem | undefined {
-  if (address === "" || address === OWN || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
-  const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; ${cure}, and take it out with an apply once the node is in service`;
+/** A first boot cannot be rolled back, so its document must allow the address that it is sent from. */
+export function refuseLockOut(document: Document | undefined, { address }: Wire, hint = "add it"): Problem | undefined {
+  if (address === "" || address === LOOPBACK || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
+  const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; ${hint}, and take it out with an apply once the node is in service`;
   return problem(409, error, { reason: "not-in-reach" });
 }

@@ -1,4 +1,7 @@
-/** One table of routes: authorisation, bounds, 404, 405 and the OpenAPI page all come from it. */
+/**
+ * Defines what a route declares. Authorization, limits, 404, 405 and the OpenAPI document are all derived from these
+ * declarations.
+ */
 import type { ZodType, z } from "zod";
 
 import type { OperationId } from "../../api/answers.ts";
@@ -21,9 +24,9 @@ export interface RouteContext<B = unknown> {
   readonly requester: Requester;
   readonly role: OperatorRole;
   readonly wire: Wire;
-  /** What the audit says of this request when it succeeds, instead of `done`; never a secret. */
+  /** Sets the outcome that the audit log records on success, instead of `done`. It must not contain a secret. */
   readonly note: (outcome: string) => void;
-  /** Whether the caller would still be let in, for streams that live long. */
+  /** Checks whether the caller is still authorized. Long-lived streams call it. */
   readonly isStillAllowed: () => boolean;
 }
 
@@ -34,26 +37,29 @@ export interface QueryParameter {
   readonly description: string;
 }
 
-/** All of a route but who may call it, and what it does. */
+/** The parts of a route's declaration other than its role and its handler. */
 export interface RouteFacts<I extends OperationId = OperationId> {
-  /** Its row of api/answers.ts, which says what `run` may answer. */
+  /** The operation's key in api/answers.ts, which lists the responses that `run` may return. */
   readonly id: I;
   readonly method: "GET" | "POST" | "DELETE" | "PUT";
-  /** Such as `/v1/operations/:id`. */
+  /** For example `/v1/operations/:id`. */
   readonly path: string;
   readonly summary: string;
-  /** For the reference; what they may be is checked by `run`. */
+  /** These only document the parameters. `run` validates their values. */
   readonly query?: readonly QueryParameter[];
   /** Replaces the usual refusal of `dryRun=true` on a route that does not declare that parameter. */
   readonly dryRunRefusal?: Problem;
-  /** What a status means here, beside those that every route, and every one with a query or a body, may refuse with. */
+  /** Documents this route's own error statuses, in addition to those common to all routes with a query or a body. */
   readonly refuses?: Readonly<Partial<Record<FailureStatus, string>>>;
-  /** Its answer has an ETag. A GET is then answered 304 by If-None-Match; any other looks at the conditions itself. */
+  /**
+   * The response has an ETag. A GET then honors If-None-Match automatically; other methods check their conditions
+   * themselves.
+   */
   readonly hasEtag?: true;
   readonly body?: { readonly schema: ZodType; readonly limitBytes: number };
-  /** The body is no JSON, and `run` reads it with `wire.readBytes`: what it is, for the reference. */
+  /** Describes a binary body for the reference. `run` reads such a body itself with `readBytes`. */
   readonly bytes?: string;
-  /** The route answers without the state database, however broken that is. */
+  /** The route works even when the state database is unusable. */
   readonly needsNoState?: true;
 }
 
@@ -65,7 +71,7 @@ interface RouteOf<I extends OperationId, B = unknown> extends RouteFacts<I> {
 export type Route = { [I in OperationId]: RouteOf<I> }[OperationId];
 
 export interface SenderContext extends Pick<RouteContext, "services" | "params" | "header" | "wire"> {
-  /** Its name in `backupStore.senders`. */
+  /** The sending node's name in `backupStore.senders`. */
   readonly sender: string;
 }
 
@@ -74,13 +80,16 @@ interface SenderRouteOf<I extends OperationId> extends RouteFacts<I> {
   readonly run: (context: SenderContext) => Promise<Reply<I>>;
 }
 
-/** A route for another node. `sender` is no operator's role: it includes none, and none includes it. */
+/**
+ * A route for a node that stores its backups here. `sender` is separate from the operator roles: neither includes the
+ * other.
+ */
 export type SenderRoute = { [I in OperationId]: SenderRouteOf<I> }[OperationId];
 
 export const SMALL_BODY_BYTES = 64 * 1024;
 export const DOCUMENT_BODY_BYTES = 1024 * 1024;
 
-/** A route with a body: `run` gets what its schema parsed. */
+/** Declares a route with a JSON body. `run` receives the body as parsed by the schema. */
 export function withBody<I extends OperationId, S extends ZodType>(
   route: Omit<RouteOf<I, z.output<S>>, "body"> & { readonly schema: S; readonly limitBytes: number },
 ): Route {

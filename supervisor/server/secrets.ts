@@ -1,4 +1,4 @@
-/** Secrets that come along with a claim or a document, or alone: what is taken, and when it is put down. */
+/** Validates and stores the secrets that are sent with a claim, with a document or on their own. */
 import { z } from "zod";
 
 import type { ApplyOutcome } from "../../apply/service/model.ts";
@@ -21,7 +21,7 @@ const OPERATOR_CA = "api.operatorCA";
 
 type Secrets = Readonly<Record<string, string>>;
 
-/** The answer to any that can't be taken; undefined when all can. */
+/** Returns an error response if any secret is invalid, and undefined otherwise. */
 export function refuseSecrets(secrets: Secrets = {}): Problem | undefined {
   const entries = Object.entries(secrets);
   const errors = entries.flatMap(([name, text]) => secretProblem(name, text) ?? []);
@@ -31,7 +31,7 @@ export function refuseSecrets(secrets: Secrets = {}): Problem | undefined {
   return problem(400, `nothing was changed: ${errors.map(sentence).join("; ")}`, { reason: first.code });
 }
 
-/** Without a document: bootstrap, if it is not over, looks again. */
+/** Stores the secrets and, if the first boot has not finished, restarts bootstrap so that it finds them. */
 export async function takeSecrets(
   services: ApiServices,
   secrets: Secrets,
@@ -41,22 +41,22 @@ export async function takeSecrets(
   const names = Object.keys(secrets);
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [], secrets: names };
   if (isDryRun) return { ...answer, status: "planned" };
-  // What is copied to the disk may be copied already.
+  // The installer may already have copied the secrets to the disk.
   if (services.install !== undefined && (await bootstrap.settled()) === "running") {
     const error = "this live system is being installed; give the secrets once it has restarted from the disk";
     return problem(409, error, { reason: "busy" });
   }
   const stored = await storeSecrets(host, secrets);
-  if (!stored.ok) return notStored(stored.error);
+  if (!stored.ok) return storeFailed(stored.error);
   if (state.baseline.get() !== undefined) return { ...answer, status: "reconciled" };
-  const poked = await bootstrap.poke();
-  if (poked.ok) return { ...answer, status: "applied" };
-  return problem(503, `the secrets are stored, but bootstrap could not be started: ${sentence(poked.error)}`, {
+  const started = await bootstrap.poke();
+  if (started.ok) return { ...answer, status: "applied" };
+  return problem(503, `the secrets are stored, but bootstrap could not be started: ${sentence(started.error)}`, {
     reason: "bootstrap",
   });
 }
 
-/** On a node in service: there before the apply looks for them, and as they were before when it is refused. */
+/** Stores the secrets before the apply reads them, and restores the previous ones if the apply is refused. */
 export async function applyWithSecrets(
   { host }: Pick<ApiServices, "host">,
   secrets: Secrets,
@@ -66,18 +66,19 @@ export async function applyWithSecrets(
   const planned = await apply.plan();
   if (planned.kind === "refused") return planned;
   const before = await presentSecrets(host, Object.keys(secrets));
-  if (!before.ok) return notStored(before.error);
+  if (!before.ok) return storeFailed(before.error);
   const stored = await storeSecrets(host, secrets);
-  if (!stored.ok) return notStored(stored.error);
+  if (!stored.ok) return storeFailed(stored.error);
   const outcome = await apply.run();
   if (outcome.kind === "answer") return { ...outcome, answer: { ...outcome.answer, secrets: Object.keys(secrets) } };
   const restored = await storeSecrets(host, before.value);
-  return restored.ok ? outcome : notStored(restored.error);
+  return restored.ok ? outcome : storeFailed(restored.error);
 }
 
 /**
- * What `cctl` may find beside the document. Who gives one has claimed the node, so that the operator CA is wanted only where
- * an apply changes it. Beside it an apply needs only the keys whose files it writes, and passwords from a new source.
+ * Lists the secrets that the node lacks and that `cctl` may find beside the document. The caller has already claimed
+ * the node, so the operator CA is needed only if the apply changes it. An apply also needs only the keys whose files it
+ * writes, and passwords whose source changed.
  */
 export async function missingIn(
   { host }: Pick<ApiServices, "host">,
@@ -86,7 +87,7 @@ export async function missingIn(
 ): Promise<Pick<ApplyAnswer, "missingSecrets">> {
   const changes = (prefix: string): boolean | undefined => plan?.fields.some(({ path }) => path.startsWith(prefix));
   const fileOf = keyPathsOf(document);
-  const wanted = secretFilesOf(document, (field) => {
+  const needed = secretFilesOf(document, (field) => {
     if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
     if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
     if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
@@ -95,9 +96,9 @@ export async function missingIn(
   });
   const missing = await missingSecrets(
     host,
-    wanted.map(({ name }) => name),
+    needed.map(({ name }) => name),
   );
   return missing.length === 0 ? {} : { missingSecrets: missing };
 }
 
-const notStored = (error: AppError): Problem => problem(503, sentence(error), { reason: "not-written" });
+const storeFailed = (error: AppError): Problem => problem(503, sentence(error), { reason: "not-written" });

@@ -1,4 +1,4 @@
-/** Writes an answer to node:http. */
+/** Writes a response to node:http. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { version } from "../../lib/core/version.ts";
@@ -7,94 +7,97 @@ import type { Outgoing } from "./outgoing.ts";
 import { inPieces } from "./problem.ts";
 
 export interface Sending {
-  /** The connection ends with this answer. */
+  /** The connection is closed after this response. */
   readonly mustClose: boolean;
   readonly signal: () => AbortSignal;
-  /** A client that takes nothing of an answer for this long is cut. */
+  /** A client that reads nothing for this long is disconnected. */
   readonly slowReaderMs: number;
 }
 
-/** A longer answer goes the way of streams, on which a slow reader is cut. */
-const AT_ONCE = 64 * 1024;
+/** A longer body is streamed, so that the slow-reader timeout applies to it. */
+const MAX_SINGLE_WRITE_BYTES = 64 * 1024;
 const LINGER_MS = 500;
 
 export async function send(
-  answer: Outgoing,
+  response: Outgoing,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   { mustClose, signal, slowReaderMs }: Sending,
 ): Promise<void> {
-  // Also on what is refused before it reaches the routes.
-  const headers: Record<string, string> = { "corium-version": version, ...answer.headers };
+  // Requests that are refused before routing get the version header too.
+  const headers: Record<string, string> = { "corium-version": version, ...response.headers };
   if (mustClose) headers["connection"] = "close";
-  const body = mustClose && incoming.method === "PUT" ? lingering(answer, incoming) : answer.body;
+  const body = mustClose && incoming.method === "PUT" ? delayEndOfBody(response, incoming) : response.body;
   if (incoming.method === "HEAD") {
-    outgoing.writeHead(answer.status, headers).end();
+    outgoing.writeHead(response.status, headers).end();
     if (typeof body !== "string") await body.cancel();
-  } else if (typeof body === "string" && body.length <= AT_ONCE) {
-    // Or head and body would be a packet each.
+  } else if (typeof body === "string" && body.length <= MAX_SINGLE_WRITE_BYTES) {
+    // Without corking, the head and the body would be sent as two packets.
     incoming.socket.cork();
-    outgoing.writeHead(answer.status, headers).end(body);
+    outgoing.writeHead(response.status, headers).end(body);
     incoming.socket.uncork();
-  } else await stream(streamOf(body), outgoing.writeHead(answer.status, headers), signal(), slowReaderMs);
+  } else await writeStream(toStream(body), outgoing.writeHead(response.status, headers), signal(), slowReaderMs);
   if (mustClose) setTimeout(() => incoming.socket.destroy(), LINGER_MS).unref();
 }
 
-const streamOf = (body: Outgoing["body"]): ReadableStream<Uint8Array> =>
+const toStream = (body: Outgoing["body"]): ReadableStream<Uint8Array> =>
   typeof body === "string" ? inPieces(Buffer.from(body)) : body;
 
-/** Its end closes the connection, and a sender that is still writing would meet that before it has read the answer. */
-function lingering({ body }: Outgoing, { socket }: IncomingMessage): ReadableStream<Uint8Array> {
+/**
+ * The end of the body closes the connection. A client that is still uploading would see the reset before it reads the
+ * response.
+ */
+function delayEndOfBody({ body }: Outgoing, { socket }: IncomingMessage): ReadableStream<Uint8Array> {
   socket.pause();
-  const late = new TransformStream<Uint8Array, Uint8Array>({
+  const delay = new TransformStream<Uint8Array, Uint8Array>({
     flush: () => new Promise<void>((resolve) => setTimeout(resolve, LINGER_MS)),
   });
-  return streamOf(body).pipeThrough(late);
+  return toStream(body).pipeThrough(delay);
 }
 
-async function stream(
+async function writeStream(
   body: ReadableStream<Uint8Array>,
   outgoing: ServerResponse,
-  gone: AbortSignal,
+  disconnected: AbortSignal,
   slowReaderMs: number,
 ): Promise<void> {
-  // A stream may have nothing to say for long.
+  // The headers are sent now, because a stream may stay silent for a long time.
   outgoing.flushHeaders();
   const reader = body.getReader();
   const stop = (): void => void reader.cancel().catch(() => {});
-  gone.addEventListener("abort", stop, { once: true });
+  disconnected.addEventListener("abort", stop, { once: true });
   try {
-    for (let chunk = await reader.read(); !chunk.done && !gone.aborted; chunk = await reader.read()) {
-      if (!outgoing.write(chunk.value) && !(await drained(outgoing, gone, slowReaderMs))) {
+    for (let chunk = await reader.read(); !chunk.done && !disconnected.aborted; chunk = await reader.read()) {
+      if (!outgoing.write(chunk.value) && !(await waitForDrain(outgoing, disconnected, slowReaderMs))) {
         outgoing.destroy();
         stop();
         return;
       }
     }
   } catch {
-    // The stream broke after its status was sent: cutting the connection is the only way left to say so.
+    // The status has already been sent, so closing the connection is the only way to signal the failure.
     outgoing.destroy();
     return;
   } finally {
-    gone.removeEventListener("abort", stop);
-    // A client that was gone from the start never fires the event, and the stream may hold a file open.
-    if (gone.aborted) stop();
+    disconnected.removeEventListener("abort", stop);
+    // If the client disconnected before this began, the event never fires, and the stream may hold a file open.
+    if (disconnected.aborted) stop();
   }
   outgoing.end();
 }
 
-function drained(outgoing: ServerResponse, gone: AbortSignal, timeoutMs: number): Promise<boolean> {
+function waitForDrain(outgoing: ServerResponse, disconnected: AbortSignal, timeoutMs: number): Promise<boolean> {
   return new Promise((resolve) => {
     const settle = (isDrained: boolean) => (): void => {
-      callOff();
+      cancelTimeout();
       outgoing.off("drain", onDrain);
-      gone.removeEventListener("abort", onGone);
+      disconnected.removeEventListener("abort", onDisconnect);
       resolve(isDrained);
     };
     const onDrain = settle(true);
-    const onGone = settle(false);
-    const callOff = deadline(timeoutMs, settle(false));
+    const onDisconnect = settle(false);
+    const cancelTimeout = deadline(timeoutMs, settle(false));
     outgoing.once("drain", onDrain);
-    gone.addEventListener("abort", onGone, { once: true });
+    disconnected.addEventListener("abort", onDisconnect, { once: true });
   });
 }

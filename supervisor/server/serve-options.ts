@@ -1,25 +1,32 @@
-/** What `corium serve` is told by its arguments, and what it refuses to be told by its environment. */
+/** Parses the arguments of `corium serve` and checks its environment. */
 import { HEAP_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
 import { nodePaths, type Paths } from "../../lib/core/paths.ts";
 import { API_PORT } from "../../api/wire.ts";
 
-/** Each of them changes what TLS, the runtime or the loader do, behind the back of all that is checked here. */
+/**
+ * Each of these variables changes how TLS, the runtime or the loader behave, and could bypass the daemon's own checks.
+ */
 const FORBIDDEN_ENVIRONMENT = /^(NODE_TLS_REJECT_UNAUTHORIZED|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|SSLKEYLOGFILE|BUN_.*)$/;
-/** The first changes only whether the program is compiled or interpreted; images for tests set it (iso/build/test-files.ts). */
-const HARMLESS = ["BUN_JSC_useBaselineJIT", ...Object.keys(HEAP_ENVIRONMENT)];
+/**
+ * The first only selects between the JIT compiler and the interpreter. Test images set it (iso/build/test-files.ts).
+ */
+const ALLOWED_ENVIRONMENT = ["BUN_JSC_useBaselineJIT", ...Object.keys(HEAP_ENVIRONMENT)];
 
 export const forbiddenIn = (environment: Readonly<Record<string, string | undefined>>): readonly string[] =>
-  Object.keys(environment).filter((name) => !HARMLESS.includes(name) && FORBIDDEN_ENVIRONMENT.test(name));
+  Object.keys(environment).filter((name) => !ALLOWED_ENVIRONMENT.includes(name) && FORBIDDEN_ENVIRONMENT.test(name));
 
 export interface ServeOptions {
   readonly paths: Paths;
   readonly port: number;
   readonly address?: string;
-  /** The node's own place: kept parts of /etc are mirrored. */
+  /**
+   * The daemon runs on a real node with the default paths, so persistent files in /etc are mirrored to the state
+   * partition.
+   */
   readonly isNode: boolean;
 }
 
-/** Undefined: wrong usage. */
+/** Returns undefined if the arguments are invalid. */
 export function parseOptions(argv: readonly string[]): ServeOptions | undefined {
   let stateDir: string | undefined;
   let runDir: string | undefined;
@@ -36,7 +43,7 @@ export function parseOptions(argv: readonly string[]): ServeOptions | undefined 
   }
   if (!Number.isInteger(port) || port < 0 || port > 65_535) return undefined;
   return {
-    // One --state-dir roots everything: also what is volatile, and source 1.
+    // With --state-dir, the runtime files and the local document are under that directory too.
     paths:
       stateDir === undefined
         ? nodePaths(undefined, runDir)

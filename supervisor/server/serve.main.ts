@@ -1,4 +1,4 @@
-/** `corium serve`: the API daemon. Composition root: the only place that knows all the parts of it. */
+/** The entry point of `corium serve`, the API daemon. This is the only file that knows all of the daemon's parts. */
 import { parseDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { redactPlain } from "../../config/redact.ts";
@@ -70,11 +70,11 @@ import { stringify } from "yaml";
 import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 const EXIT_USAGE = 2;
-/** The unit has RestartPreventExitStatus=78: a document that turns the API off is obeyed, not tried again. */
+/** The unit has RestartPreventExitStatus=78, so systemd does not restart a daemon that the document has disabled. */
 export const EXIT_DISABLED = 78;
-/** How long the first look for the node's own document may hold back the start: it may be behind a URL. */
-const FIRST_LOOK_MS = 3_000;
-const ANSWERED_MS = 1_000;
+/** The first lookup of the node's document, which may be behind a URL, delays the start by at most this long. */
+const DOCUMENT_LOOKUP_TIMEOUT_MS = 3_000;
+const RESPONSE_GRACE_MS = 1_000;
 export const WATCHDOG_MS = 5_000;
 
 export const serveCommand: Command = async (argv, io) => {
@@ -91,7 +91,7 @@ export const serveCommand: Command = async (argv, io) => {
     return 1;
   }
   const status = await serve(options, io);
-  // Without the daemon nobody else would notice a worker that asks for its turn to upgrade.
+  // Without the daemon, nothing else would notice a worker that requests the upgrade lock.
   if (status === EXIT_DISABLED && options.isNode) await realHost().systemd.start(GRANT_TIMER, { noBlock: true });
   return status;
 };
@@ -124,16 +124,16 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     for (const failure of await removeLeftovers({ host, state })) say(formatError(failure));
     await removeLostUploads(host, paths);
   }
-  const ending = new AbortController();
-  const over = AbortSignal.any([io.signal, ending.signal]);
+  const shutdown = new AbortController();
+  const stopSignal = AbortSignal.any([io.signal, shutdown.signal]);
   const adopted = new AbortController();
   let recovering: Promise<void> | undefined;
   const otherBoard = await readOtherBoard(host, paths);
   if (otherBoard !== undefined) await postponeCutApplies(gate);
   else if (stateProblem === undefined) {
-    // The unit is ordered before k0s: what an apply left half written is put back before anything reads it.
-    recovering = (await recoverCutApplies({ ...gate, boot, say }, over)).waiting;
-    // Elsewhere than on a node its files are somebody else's.
+    // The unit starts before k0s, so files that an apply left half written are rolled back before anything reads them.
+    recovering = (await recoverCutApplies({ ...gate, boot, say }, stopSignal)).waiting;
+    // When the daemon does not run on a node, these files belong to the host.
     if (options.isNode && boot?.mode === "disk" && recovering === undefined) {
       await rerender(gate);
       await followK0s(gate);
@@ -141,25 +141,25 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   }
 
   const isAdoptable = incomplete !== undefined && !(await isResetting(host, paths));
-  // None is gone on with, and none may be in the way.
+  // None of these operations is resumed, and none may block the adoption.
   if (isAdoptable) closeCutOff(state, host.clock.nowMs(), { isResetting: false });
 
   const booted = boot === undefined ? {} : { boot };
-  // Elsewhere than on a node (`--state-dir`) sticks are somebody else's.
+  // With `--state-dir` the daemon does not run on a node, so it must not read the host's USB drives.
   const seeds = options.isNode
     ? { readSeeds: seedReader(host, { ...booted, folder: `${paths.runDir}/seed/apid` }) }
     : {};
-  const look = { host, paths, state, ...booted, ...seeds };
-  const findOwn = () => findOwnDocument(look);
+  const lookup = { host, paths, state, ...booted, ...seeds };
+  const findOwn = () => findOwnDocument(lookup);
   const mode = await withDeadline(
-    findOwn().then((own) => readApiMode(host, own, { isClaimed: isDecided(state), signal: io.signal })),
-    FIRST_LOOK_MS,
+    findOwn().then((own) => readApiMode(host, own, { isClaimed: isOwnerDecided(state), signal: io.signal })),
+    DOCUMENT_LOOKUP_TIMEOUT_MS,
     undefined,
   );
   if (mode?.isEnabled === false) {
     say("the document turns the API off");
-    // Nobody else would let k0s start.
-    if (recovering !== undefined) await outlast(recovering, notify);
+    // Nothing else would release k0s after the recovery.
+    if (recovering !== undefined) await feedWatchdogUntil(recovering, notify);
     state.close();
     return EXIT_DISABLED;
   }
@@ -170,7 +170,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     say(formatError(identity.error));
     return 1;
   }
-  const enrolment = await openEnrolmentIfClaimable(host, paths, state, stateProblem, identity.value.fingerprint);
+  const enrolment = await openEnrollmentIfClaimable(host, paths, state, stateProblem, identity.value.fingerprint);
   if (enrolment !== undefined && "code" in enrolment) {
     say(formatError(enrolment));
     return 1;
@@ -254,7 +254,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     apply: {
       apply: (request) => serveApply(gate, request),
       greet: (connection) => confirmByConnection(gate, connection),
-      resume: (operation, told) => resumeApply(gate, operation, told),
+      resume: (operation, decision) => resumeApply(gate, operation, decision),
     },
     ...(boot?.mode === "live" && options.isNode
       ? { install: createInstaller({ host, state, version, boot, readInventory: inventoryOf }) }
@@ -291,7 +291,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     say(formatError(created.error));
     return 1;
   }
-  const doors = await openDoors(
+  const listeners = await openDoors(
     options,
     {
       certificate: identity.value.certificate,
@@ -302,64 +302,71 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     },
     { wasReKeyed: isReKeyed(state) },
   );
-  if (!doors.ok) {
-    say(formatError(doors.error));
+  if (!listeners.ok) {
+    say(formatError(listeners.error));
     return 1;
   }
-  const { remote, local } = doors.value;
+  const { remote, local } = listeners.value;
   notify("READY=1");
-  // The first caller need not wait for it.
+  // Loading the library now spares the first caller the wait.
   setTimeout(loadX509, 0);
   if (stateProblem === undefined) {
     remindOfRecovery(host, state, volumes).catch((thrown: unknown) => say(String(thrown)));
   }
-  // Read by those who gave port 0.
+  // Callers that passed port 0 read the port from this line.
   say(`listening on port ${remote.port}, fingerprint ${identity.value.fingerprint}`);
 
   const watchdog = setInterval(() => {
-    // Also fed while the database is lost: a restart would not bring it back, and would take the API down.
+    // The watchdog is fed even when the database is lost. A restart would not repair it and would take the API down.
     notify("WATCHDOG=1");
   }, WATCHDOG_MS);
-  const where = { hasState: stateProblem === undefined, isNode: options.isNode, isOwnBoard: otherBoard === undefined };
-  const watching = watches.watch(where, over);
-  if (where.isNode && where.hasState && boot !== undefined) {
-    const others = { host, state, boot, inventory: inventoryOf, say, signal: ending.signal };
+  const conditions = {
+    hasState: stateProblem === undefined,
+    isNode: options.isNode,
+    isOwnBoard: otherBoard === undefined,
+  };
+  const watching = watches.watch(conditions, stopSignal);
+  if (conditions.isNode && conditions.hasState && boot !== undefined) {
+    const others = { host, state, boot, inventory: inventoryOf, say, signal: shutdown.signal };
     reportOtherSystems(others).catch((thrown: unknown) => say(String(thrown)));
   }
   const signal = AbortSignal.any([io.signal, adopted.signal]);
   const isDisabled = await watchOwnDocument({ services, state, mode, findOwn, say, signal });
   clearInterval(watchdog);
   notify("STOPPING=1");
-  ending.abort();
+  shutdown.abort();
   await Promise.all([remote.close(), local.close(), watching, recovering]);
   state.close();
   return isDisabled ? EXIT_DISABLED : 0;
 }
 
-/** The state is whole then, and all that was not started without it is: by a new start, once the answer is out. */
+/**
+ * After an adoption the state is complete. The daemon restarts once the response is sent, to start the parts that
+ * needed the state.
+ */
 function adoptThenRestart(gate: ApplyDependencies, restart: () => void): NonNullable<ApiServices["adopt"]> {
   return async (request) => {
     const outcome = await adoptBaseline(gate, request);
-    if (outcome.kind === "answer" && outcome.answer.status === "adopted") setTimeout(restart, ANSWERED_MS);
+    if (outcome.kind === "answer" && outcome.answer.status === "adopted") setTimeout(restart, RESPONSE_GRACE_MS);
     return outcome;
   };
 }
 
-async function outlast(work: Promise<void>, notify: (message: string) => void): Promise<void> {
+async function feedWatchdogUntil(work: Promise<void>, notify: (message: string) => void): Promise<void> {
   notify("READY=1");
   const watchdog = setInterval(() => notify("WATCHDOG=1"), WATCHDOG_MS);
   await work.finally(() => clearInterval(watchdog));
 }
 
-/** Who commands it is no question for its document any more. */
-const isDecided = (state: State): boolean => state.claim.get() !== undefined || isReKeyed(state);
+/** Once this is true, the document can no longer claim the node. */
+const isOwnerDecided = (state: State): boolean => state.claim.get() !== undefined || isReKeyed(state);
 
-async function openEnrolmentIfClaimable(
+async function openEnrollmentIfClaimable(
   host: Host,
   paths: Paths,
   state: State,
   stateProblem: AppError | undefined,
-  fingerprintOfServer: string,
+  serverFingerprint: string,
 ): Promise<Enrolment | AppError | undefined> {
   const isClaimable =
     stateProblem === undefined &&
@@ -370,11 +377,14 @@ async function openEnrolmentIfClaimable(
     await host.files.remove(paths.enrolment);
     return undefined;
   }
-  const enrolment = await openEnrolment(host, paths.enrolment, fingerprintOfServer);
+  const enrolment = await openEnrolment(host, paths.enrolment, serverFingerprint);
   return enrolment.ok ? enrolment.value : enrolment.error;
 }
 
-/** Secrets, add-on values, patches and Secret manifests as fingerprints, keyed so that they say nothing else. */
+/**
+ * Replaces secrets, add-on values, patches and Secret manifests with keyed fingerprints, which reveal nothing about the
+ * values.
+ */
 function redactForReaders(text: string, key: string): string {
   const { raw } = parseDocument(text, { nowMs: 0 });
   const mark = (_path: string, value: unknown): string =>

@@ -1,4 +1,4 @@
-/** What the routes work with; the composition root fills it, tests fill it with fakes. */
+/** The services that routes use. The daemon supplies real ones, and tests supply fakes. */
 import type { Teller, Word } from "../../apply/hold.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import type { AdoptOutcome, AdoptRequest } from "../../apply/adopt.ts";
@@ -30,42 +30,44 @@ export interface ApiServices {
   readonly paths: Paths;
   readonly version: string;
   readonly state: State;
-  /** The database can't be used: what is answered from it would be wrong, so it is refused with 503. */
+  /** Set when the database is unusable. Routes that depend on it then respond with 503. */
   readonly stateProblem?: AppError;
-  /** The node is held back, and may be a clone: changes that could reach the cluster are refused. */
+  /**
+   * Set when the system disk is in another machine and may be a clone. Changes that could reach the cluster are then
+   * refused.
+   */
   readonly otherBoard?: OtherBoard | undefined;
-  /** Present while nobody owns the node and it may be claimed. */
+  /** Present while the node is unclaimed and can be claimed. */
   readonly enrolment?: Enrolment;
   readonly config: ConfigService;
   readonly bootstrap: BootstrapControl;
   readonly status: StatusService;
-  /** Present once the node has something to compare with. */
   readonly apply: ApplyService;
-  /** On a live system only. */
+  /** Present only on the live system. */
   readonly install?: Installer;
-  /** On a system that was booted from its disk. */
+  /** Present on a system that booted from its disk. */
   readonly upgrades?: UpgradeService | undefined;
-  /** Booted from its disk: elsewhere /var is in memory, or somebody else's. */
+  /** The system booted from its disk. Otherwise /var is in memory or belongs to the host. */
   readonly isInstalled?: boolean;
   readonly caChallenge: CaChallenge;
   readonly connections: Pick<Connections, "certified">;
   readonly volumes: VolumeService;
-  /** One disk in the place of another. */
+  /** Replaces a disk of an array. */
   readonly disks: ArrayDuty["disks"];
-  /** Only on a node: elsewhere the disks are somebody else's. */
+  /** Present only on a node. Elsewhere the disks belong to the host. */
   readonly diskAdditions?: ArrayDuty["additions"];
   readonly arrayStarts: ArrayDuty["starts"];
-  /** Only on a node: elsewhere units and folders are somebody else's. */
+  /** Present only on a node. Elsewhere the units and directories belong to the host. */
   readonly backups?: BackupPorts;
-  /** Joins of other controllers that were cut off. */
+  /** Removes the etcd members that were left by interrupted joins of other controllers. */
   readonly halfMembers: Pick<HalfMembers, "free">;
-  /** Only on a node in service whose record of what it runs is gone. */
+  /** Present only on a node in service that has lost its baseline, the record of what it runs. */
   readonly adopt?: (request: AdoptRequest) => Promise<AdoptOutcome>;
-  /** Not on a live system, which keeps nothing. */
+  /** Absent on the live system, which stores nothing. */
   readonly reset?: ResetService;
-  /** Not on a live system either. */
+  /** Absent on the live system. */
   readonly restore?: RestoreService;
-  /** Only on a node that has its records and is on its own board. */
+  /** Present only on a node that has its database and runs on its original machine. */
   readonly standDown?: Pick<StandDownWatcher, "answer" | "overrule">;
 }
 
@@ -74,52 +76,54 @@ export interface ParsedText {
   readonly document?: Document;
 }
 
-/** The node's own document, as bootstrap would find it now. */
+/** The result of looking up the node's document in the places where bootstrap would look. */
 export type OwnDocument =
   | { readonly kind: "none" }
   | { readonly kind: "found"; readonly text: string; readonly origin: string; readonly isRunning?: true }
   | { readonly kind: "failed"; readonly error: AppError };
 
 export interface ConfigService {
-  /** `nowMs`: other than the clock's. */
+  /** `nowMs` overrides the current time. */
   readonly parse: (text: string, nowMs?: number) => ParsedText;
   readonly findOwn: () => Promise<OwnDocument>;
-  /** For readers below admin: secrets as fingerprints. */
+  /** Replaces secrets with fingerprints, for readers without the admin role. */
   readonly redact: (text: string) => string;
 }
 
-/** The other process that changes the node. */
+/** Controls bootstrap, the separate process that runs the first boot. */
 export interface BootstrapControl {
-  /** `running`: it changes the machine right now, and may not be disturbed. */
+  /** `running` means that bootstrap is changing the machine and must not be interrupted. */
   state(): Promise<"idle" | "waiting" | "running" | "failed" | "done">;
-  /** As `state`, but one that has begun and said nothing yet is given time to say whether it waits. */
+  /** Like `state`, but gives a bootstrap that has just started time to report whether it is waiting. */
   settled(): Promise<"idle" | "waiting" | "running" | "failed" | "done">;
-  /** Start it again unless it runs: a claim, a document or a retry has come. */
+  /** Starts bootstrap again unless it is running, after a claim, a new document or a retry. */
   poke(): Promise<Result<void, AppError>>;
 }
 
 export interface StatusService {
-  /** `isJudged`: with the verdict over all checks, for which the machine is looked at. */
+  /** With `isJudged`, inspects the machine and includes the verdict over all checks. */
   health(isJudged?: boolean): Promise<HealthAnswer>;
   node(maxAgeMs?: number): Promise<NodeAnswer>;
-  /** A second old at most, and younger than all that is recorded or was told by `outdate`. */
+  /** Returns a cached status that is at most a second old, and newer than the last database write or `outdate` call. */
   recent(): Promise<NodeAnswer>;
-  /** Something may have been changed. */
+  /** Drops the cached status, because something may have changed. */
   outdate(): void;
   disks(): Promise<Result<readonly DiskAnswer[], AppError>>;
   config(): Promise<ConfigStatusAnswer>;
 }
 
-/** The gate (apply/): refuses without a trace, or makes the whole document true. */
+/** Applies a document (see apply/): either all of it takes effect, or it is refused and nothing changes. */
 export interface ApplyService {
   apply(request: ApplyRequest): Promise<ApplyOutcome>;
-  /** Somebody came with a certificate of the CA that waits: what is confirmed by that is done when it resolves. */
+  /**
+   * Called when a client presents a certificate from the pending CA. Resolves once the CA change is confirmed by that.
+   */
   greet(connection: number): Promise<void>;
-  /** Goes on with an apply that waits, or takes it back. */
+  /** Confirms or rolls back an apply that awaits confirmation. */
   resume(operation: string, told: { readonly word: Word; readonly teller: Teller }): Promise<ApplyOutcome>;
 }
 
-/** Encrypted volumes of this node. */
+/** Manages this node's encrypted volumes. */
 export interface VolumeService {
   known(): readonly KnownVolume[];
   recovery(volume: KnownVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;

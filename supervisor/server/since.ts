@@ -1,4 +1,4 @@
-/** `90s`, `15m`, `2h`, `1d` ago, or ISO 8601 with its zone; milliseconds since 1970. */
+/** Parses an age (`90s`, `15m`, `2h`, `1d`) or an ISO 8601 time with a zone into Unix milliseconds. */
 export function parseSince(text: string, nowMs: number): number | undefined {
   const age = /^(\d{1,6})([smhd])$/.exec(text);
   if (age !== null) {

@@ -7,8 +7,9 @@ export const TLS_SETTINGS: TlsOptions = {
   maxVersion: "TLSv1.3",
   ALPNProtocols: ["http/1.1"],
   requestCert: true,
-  // The runtime would judge by its own rules and before a CA is pinned; `door` judges each request.
+  // The runtime would verify by its own rules, even before a CA is pinned. The authenticator checks each request
+  // instead.
   rejectUnauthorized: false,
-  // A resumed session would show an old identity without any certificate.
+  // A resumed session would carry an old identity without presenting a certificate.
   secureOptions: constants.SSL_OP_NO_TICKET,
 };
